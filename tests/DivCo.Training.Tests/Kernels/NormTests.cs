@@ -52,6 +52,20 @@ public sealed unsafe class NormTests
         }
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void Scales_and_shifts_may_be_parts_of_one_tensor(int axis)
+    {
+        using var scope = NewDisposeScope();
+        var random = new Random(axis);
+        var x = DrawTensor(random, 3, 5, 4, 4);
+        var parts = DrawTensor(random, axis == 1 ? [3, 2, 5] : [3, 5, 2]).unbind(axis);
+
+        var expected = Norms.Instance(x.to(float64), parts[0].to(float64), parts[1].to(float64), Activation.None);
+        AssertClose(expected, Norms.Instance(x, parts[0], parts[1], Activation.None), $"parts along axis {axis}");
+    }
+
     [Fact]
     public void A_relu_passes_on_a_nan()
     {

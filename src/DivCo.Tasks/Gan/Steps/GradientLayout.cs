@@ -11,7 +11,7 @@ namespace DivCo.Tasks.Gan;
 internal sealed class GradientLayout
 {
     private readonly GanUpdate _update;
-    private readonly (Tensor Leaf, TensorSpec Spec, int Offset)[] _leaves;
+    private readonly Place[] _leaves;
     private readonly int _termOffset;
 
     public GradientLayout(GanUpdate update)
@@ -24,7 +24,12 @@ internal sealed class GradientLayout
                 {
                     var start = update.Trained.Take(i).Sum(earlier => earlier.Layout.Length);
                     return tensors.Layout.Tensors.Zip(tensors.Layout.Offsets, (tensor, offset) =>
-                        (tensors.Leaves[tensor.Name], tensor, start + offset)
+                        new Place(
+                            tensors.Leaves[tensor.Name],
+                            tensor.Shape,
+                            tensors.Constants[tensor.Name].Strides,
+                            start + offset
+                        )
                     );
                 }
             ),
@@ -48,10 +53,10 @@ internal sealed class GradientLayout
     {
         try
         {
-            foreach (var (leaf, spec, offset) in _leaves)
+            var start = sum.storage_offset();
+            foreach (var (leaf, shape, strides, offset) in _leaves)
             {
-                using var flat = sum.narrow(0, offset, spec.Length);
-                using var place = flat.view(spec.Shape);
+                using var place = sum.as_strided(shape, strides, start + offset);
                 leaf.grad = place;
             }
 
@@ -118,4 +123,7 @@ internal sealed class GradientLayout
 
     /// <summary>Returns the contrastive term, added up over all slices of the batch, [1]. Null if the update has none.</summary>
     public Tensor? Term(Tensor sum) => _update.HasSliceTerm ? sum.narrow(0, _termOffset, 1) : null;
+
+    /// <summary>A parameter, and the place of its gradient in the sum.</summary>
+    private sealed record Place(Tensor Leaf, long[] Shape, long[] Strides, int Offset);
 }

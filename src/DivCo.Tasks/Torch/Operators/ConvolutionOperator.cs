@@ -45,8 +45,8 @@ internal static unsafe class ConvolutionOperator
         {
             Images = given,
             Maps = given,
-            Weights = Locate(layer.Weight.contiguous()),
-            Bias = Locate(bias?.contiguous()),
+            Weights = Read(layer.Weight),
+            Bias = bias is null ? null : Read(bias),
             NewImages = layer.IsTransposed ? Locate(y) : null,
             NewMaps = layer.IsTransposed ? null : Locate(y),
         };
@@ -73,7 +73,7 @@ internal static unsafe class ConvolutionOperator
         {
             Images = layer.IsTransposed ? ofY : given,
             Maps = layer.IsTransposed ? given : ofY,
-            Weights = Locate(layer.Weight.contiguous()),
+            Weights = Read(layer.Weight),
             NewImages = layer.IsTransposed ? null : Locate(ofX),
             NewMaps = layer.IsTransposed ? Locate(ofX) : null,
             NewWeights = Locate(ofWeight),
@@ -96,6 +96,8 @@ internal static unsafe class ConvolutionOperator
     }
 
     private static float* Locate(Tensor? tensor) => tensor is null ? null : (float*)LibTorch.Pointer(tensor);
+
+    private static float* Read(Tensor tensor) => Locate(tensor.is_contiguous() ? tensor : tensor.contiguous());
 
     private static Tensor MirrorWeights(Tensor weight) => weight.transpose(0, 1).flip(2, 3);
 

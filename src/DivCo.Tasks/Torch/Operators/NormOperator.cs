@@ -157,13 +157,17 @@ internal static unsafe class NormOperator
         /// <exception cref="ArgumentException">The values don't fit the input, so the kernel would leave their memory.</exception>
         private Planes LocateRows(Tensor values)
         {
-            var channels = X.Shape[1];
-            var isShared = values.Shape.SequenceEqual([channels]);
-            return values.dtype == float32 && (isShared || values.Shape.SequenceEqual([Means.Shape[0], channels]))
-                ? new(NormOperator.Locate(values.contiguous()), 0, isShared ? 0 : (nint)channels)
-                : throw new ArgumentException(
-                    $"can't scale or shift [{string.Join(", ", X.Shape)}] by [{string.Join(", ", values.Shape)}]"
+            var (shape, channels) = (values.Shape, X.size(1));
+            var isShared = shape.SequenceEqual([channels]);
+            if (values.dtype != float32 || !(isShared || shape.SequenceEqual([Means.size(0), channels])))
+            {
+                throw new ArgumentException(
+                    $"can't scale or shift [{string.Join(", ", X.Shape)}] by [{string.Join(", ", shape)}]"
                 );
+            }
+
+            var rows = values.Strides[^1] == 1 ? values : values.contiguous();
+            return new(NormOperator.Locate(rows), 0, isShared ? 0 : (nint)rows.Strides[0]);
         }
     }
 }
