@@ -7,6 +7,9 @@ internal sealed class SpeedSide(BenchProcess process, PeerTrial trial) : IDispos
 {
     private const double RoundSeconds = 0.5;
 
+    /// <summary>After their last kernel, PyTorch's further threads spin for 200 ms. They would take a core from the next side's round.</summary>
+    private static readonly TimeSpan _spinning = TimeSpan.FromMilliseconds(300);
+
     /// <summary>Number of steps after which the contrastive term's rows repeat. Each round is a multiple.</summary>
     private readonly int _period = Enumerable
         .Range(1, trial.ContrastEvery)
@@ -42,6 +45,7 @@ internal sealed class SpeedSide(BenchProcess process, PeerTrial trial) : IDispos
         var before = (await process.ReceiveAsync(cancel)).Deserialize<Clocks>(PeerTrial.Json)!;
         var after = (await process.ReceiveAsync(cancel)).Deserialize<Clocks>(PeerTrial.Json)!;
         PeakBytes = after.PeakBytes;
+        await Task.Delay(trial.Threads == 1 ? TimeSpan.Zero : _spinning, cancel);
         var seconds =
             trial.Threads == 1 ? after.ProcessorSeconds - before.ProcessorSeconds : after.Seconds - before.Seconds;
         return seconds / _steps;
