@@ -90,6 +90,18 @@ public sealed class OwnImagesTests : IDisposable
     }
 
     [Fact]
+    public async Task Init_reads_the_images_that_will_train()
+    {
+        Draw("images/train/cats", "photos");
+        Draw("images/val/cats", "photos", count: 2); // copies of training images
+        var (_, proposed) = await Init("images", "--task", "class_conditional");
+        var validated = await Run("validate", At("sweep.yaml"));
+
+        Assert.Equal(10, validated.GetProperty("training").GetProperty("count").GetInt32());
+        Assert.Equal($"{validated.GetProperty("training")}", $"{proposed.GetProperty("training")}");
+    }
+
+    [Fact]
     [Trait("speed", "long")]
     public async Task Init_measures_a_step_if_it_gets_a_time()
     {

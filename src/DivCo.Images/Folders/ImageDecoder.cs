@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using System.Text;
 using DivCo.Sweeps.Settings;
@@ -229,6 +230,7 @@ internal static class ImageDecoder
         return new Pixels(width, height, new PixelFormat(channels), used) { OnWhite = onWhite };
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private static void CopyChannel(ReadOnlySpan<uint> pixels, int shift, Span<byte> plane)
     {
         var vectors = MemoryMarshal.Cast<uint, Vector<uint>>(pixels);
