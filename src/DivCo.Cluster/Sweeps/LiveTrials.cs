@@ -88,6 +88,10 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
                 || time.GetElapsedTime(answeredAt) >= silence
             )
             .ToList();
+
+        // Devices go to the trials that ask first. Trial 0 must be among them, because the child of a check may be waiting for it.
+        var isStart = due is [{ Index: 0, Phase: TrialPhase.Queued }, ..] && !_sentOrders.ContainsKey(0);
+        var leaders = isStart ? 1 : 0;
         foreach (var trial in due)
         {
             _notified.Remove(trial.Index);
@@ -95,7 +99,8 @@ internal sealed class LiveTrials(TimeProvider time, ILogger log)
         }
 
         // Only these answers reach the decisions. If those for clients counted too, a watched trial would escape its time limit.
-        var reports = await Poll(due, order);
+        var first = await Poll(due[..leaders], order);
+        var reports = first.Concat(await Poll(due[leaders..], order)).ToDictionary();
         foreach (var index in reports.Keys)
         {
             _answeredAt[index] = time.GetTimestamp();

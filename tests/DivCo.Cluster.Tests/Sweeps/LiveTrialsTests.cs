@@ -105,6 +105,35 @@ public sealed class LiveTrialsTests : IDisposable
         Assert.Single(await live.SendOrders(trials, _ => answer));
     }
 
+    [Fact]
+    public async Task Trial_0_asks_for_devices_before_the_others_start()
+    {
+        var live = new LiveTrials(new FakeTimeProvider(_now), NullLogger.Instance);
+        var trials = SweepPlan.Next(SweepPlan.Create(Specs.Random(maxTrials: 3, maxConcurrent: 3), _now)).Trials;
+        var answer = new TaskCompletionSource<TrialReport>();
+        List<int> ordered = [];
+
+        var starting = live.SendOrders(trials, Order);
+        Assert.Equal([0], ordered);
+        answer.SetResult(TrialReport.None);
+        Assert.Equal([0, 1, 2], (await starting).Keys.Order());
+
+        // Later, a slow trial 0 delays no other.
+        answer = new();
+        ordered.Clear();
+        live.NotifyAll(trials);
+        var repeating = live.SendOrders(trials, Order);
+        Assert.Equal([0, 1, 2], ordered);
+        answer.SetResult(TrialReport.None);
+        await repeating;
+
+        Task<TrialReport> Order(TrialRecord trial)
+        {
+            ordered.Add(trial.Index);
+            return answer.Task;
+        }
+    }
+
     /// <summary>An open web page polls the trial's status all the time. The trial must still receive the changes that a user makes.</summary>
     [Fact]
     public async Task A_watched_trial_receives_at_once_what_a_person_changed()
