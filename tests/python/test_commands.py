@@ -239,6 +239,14 @@ class TestTrial:
         command, positional = READERS[method]
         assert find_command(getattr(trial, method), *positional, at_step=at_step)[:2] == [command, address]
 
+    @pytest.mark.parametrize("at_step", [None, 7])
+    def test_load_imports_while_the_program_runs(self, at_step, trial, monkeypatch):
+        def execute(*_, meanwhile, **__):
+            raise Called(meanwhile().__name__)
+
+        replace_program(monkeypatch, execute)
+        assert find_command(trial.load, at_step=at_step) == ["load_step"]
+
     def test_a_finished_one_asks_for_the_weights_that_it_reports(self, sweep, monkeypatch):
         def execute(*words, weights, **_):
             raise Called(*words[:2], weights)

@@ -4,12 +4,13 @@ import importlib
 import pathlib
 import sys
 import types
+from unittest import mock
 
 import pytest
 import stand_in
 from assertions import assert_mentions
 from divco._child.process import tested_versions, user_warnings
-from divco._child.training import construction
+from divco._child.training import construction, distributions
 from shard_steps import Single
 
 
@@ -60,6 +61,22 @@ def test_only_the_imported_parts_of_a_namespace_package_count(list_with):
         files[f"lab_space.{part}-2.0.dist-info/top_level.txt"] = "lab_space\n"
         files[f"lab_space.{part}-2.0.dist-info/RECORD"] = f"lab_space/{part}/__init__.py,,\n"
     assert list_with(files, "lab_space.used") == {"lab_space": "1.0", "lab_space_used": "2.0"}
+
+
+def test_a_fork_only_looks_at_its_own_imports(list_with, monkeypatch):
+    expected = distributions.find_versions()
+    monkeypatch.setattr(distributions, "_inherited", None)
+    distributions.prepare_forks()
+    with (
+        mock.patch.object(distributions, "_read_file", wraps=distributions._read_file) as read_file,
+        mock.patch.object(distributions, "_read_lines", wraps=distributions._read_lines) as read_lines,
+    ):
+        assert distributions.find_versions() == expected
+    assert read_file.call_count <= len(expected)
+    assert read_lines.call_count <= len(expected)
+
+    files = {"lab_a/__init__.py": "", "lab_b-2.0.dist-info/RECORD": "lab_a/__init__.py,,\n"}
+    assert list_with(files, "lab_a") == {"lab_b": "2.0"}
 
 
 class TestTestedVersions:

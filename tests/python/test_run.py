@@ -128,8 +128,9 @@ class TestFirstRun:
     def test_a_loop_trains_with_one_start_of_the_program(self):
         with mock.patch("subprocess.Popen", wraps=subprocess.Popen) as start:
             sweep = divco.run(train_classes, devices="cpu:1", **SMALL)
-        commands = [call.args[0] for call in start.call_args_list if _program.__file__ in call.args[0]]
-        assert [words[words.index(_program.__file__) + 1] for words in commands] == ["run"]
+        program = _program.find_program()
+        commands = [call.args[0] for call in start.call_args_list if program in call.args[0]]
+        assert [words[words.index(program) + 1] for words in commands] == ["run"]
         assert_generator_is_trained(sweep.best)
 
     def test_a_network_that_does_not_fit_is_refused_before_the_training(self):

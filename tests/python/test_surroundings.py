@@ -60,11 +60,11 @@ for _ in $(seq 600); do sleep 0.1; done
 """
 
 INTERRUPTED_SCRIPT = """
-import signal, subprocess
+import pathlib, signal, subprocess
 from divco import _program
 
 signal.signal(signal.SIGINT, signal.default_int_handler)
-_program.find_program = lambda: None
+_program.find_program = lambda: pathlib.Path("program")
 start = subprocess.Popen
 subprocess.Popen = lambda words, **options: start(["sh", "program"], **options)
 _program.call("run", on_result=lambda _: signal.raise_signal(signal.SIGINT))

@@ -9,7 +9,6 @@ import os
 import pathlib
 import queue
 import re
-import signal
 import subprocess
 import sys
 import threading
@@ -20,6 +19,7 @@ from typing import IO, Any, NoReturn, cast
 Json = dict[str, Any]
 AnyPath = str | os.PathLike[str]
 
+_LAUNCHER = os.path.join(os.path.dirname(__file__), "_launcher.py")
 _INVALID_INPUT = 2
 _EXCEPTIONS: dict[int, type[Exception]] = {3: LookupError, 5: ConnectionError}  # by exit code
 
@@ -124,15 +124,17 @@ def main() -> NoReturn:
         program = find_program()
     except FileNotFoundError as error:
         sys.exit(f"divco: {error}")
+    os.execve(program, ["divco", *sys.argv[1:]], _create_environment(program))
 
+
+def _create_environment(program: pathlib.Path) -> dict[str, str]:
     # The program uses the PyTorch of the first python3 on the path.
     # In its hints, it calls itself divco if its folder is on the path.
     folders = [os.path.dirname(sys.executable), *os.get_exec_path()]
     if not (program.parent / "python3").exists():
         folders.insert(0, str(program.parent))
-    os.environ["PATH"] = os.pathsep.join(folders)
-    os.environ["DIVCO_PYTHON"] = os.environ.get("DIVCO_PYTHON") or sys.executable
-    os.execv(program, ["divco", *sys.argv[1:]])
+    python = os.environ.get("DIVCO_PYTHON") or sys.executable
+    return os.environ | {"PATH": os.pathsep.join(folders), "DIVCO_PYTHON": python}
 
 
 def has_arguments() -> bool:
@@ -164,10 +166,14 @@ def is_notebook() -> bool:
 
 
 def call(
-    *arguments: AnyPath, on_result: Callable[[Json], object] = lambda _: None, switches: str = "", weights: str = ""
+    *arguments: AnyPath,
+    on_result: Callable[[Json], object] = lambda _: None,
+    meanwhile: Callable[[], object] = lambda: None,
+    switches: str = "",
+    weights: str = "",
 ) -> Json:
     """Runs a command, and returns its result. Raises its errors."""
-    answer = execute(*arguments, on_result=on_result, switches=switches, weights=weights)
+    answer = execute(*arguments, on_result=on_result, meanwhile=meanwhile, switches=switches, weights=weights)
     if answer.code:
         answer.fail()
     return answer.result
@@ -177,6 +183,7 @@ def execute(
     *arguments: AnyPath,
     on_result: Callable[[Json], object] = lambda _: None,
     on_notice: Callable[[Message], object] = write_notice,
+    meanwhile: Callable[[], object] = lambda: None,
     switches: str = "",
     callback: str = "",
     screen: str = "",
@@ -184,13 +191,15 @@ def execute(
 ) -> Answer:
     """Runs a command, and passes each line of JSON to `on_result` and each message, except errors, to `on_notice`.
 
+    Calls `meanwhile` once the program has started, so that slow work of this process runs beside it.
     After KeyboardInterrupt, waits until the program has saved its work, and raises it again.
     A second one ends the program at once. A step that the program packs gets the `switches`.
     With the name of a `callback`, a command that follows a sweep also prints the reports for it.
     With the description of a `screen`, its messages include the live table and an address that logs in.
     With the hash of some `weights`, a command that uses a trial's checkpoint fails unless those are the trial's last.
     """
-    find_program()
+    program = find_program()
+    command = [program, *arguments, "--output", "json", "--message-format", "json"]
     caller = {
         "DIVCO_CALLER_HAS_ARGUMENTS": str(int(has_arguments())),
         "DIVCO_CALLER_SWITCHES": switches,
@@ -203,8 +212,8 @@ def execute(
     # With ours it would have two signals, and would quit without saving.
     with _on_all_cores():
         process = subprocess.Popen(
-            [sys.executable, "-I", "-S", __file__, *arguments, "--output", "json", "--message-format", "json"],
-            env=os.environ | caller,
+            [sys.executable, "-I", "-S", _LAUNCHER, *command],
+            env=_create_environment(program) | caller,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -239,6 +248,7 @@ def execute(
     for stream in streams:
         threading.Thread(target=read, args=[stream], daemon=True).start()
     try:
+        meanwhile()
         follow()
     except BaseException as reason:
         if isinstance(reason, KeyboardInterrupt):
@@ -307,25 +317,3 @@ def _read_message(line: str) -> Message:
         return Message(**json.loads(line))
     except (ValueError, TypeError):
         return Message("notice", line)  # libtorch and .NET print plain text
-
-
-def _stop_with_caller() -> None:
-    """Starts a process that stops this one when the caller's pipe closes.
-
-    So trials save and stop if a notebook's kernel is restarted.
-
-    PR_SET_PDEATHSIG wouldn't do: it sends a signal for each thread of the caller, and the second one ends the program
-    without saving.
-    """
-    program = os.getpid()
-    if os.fork() == 0:
-        os.closerange(1, 3)  # the caller reads until the output ends
-        os.read(0, 1)
-        if os.getppid() == program:
-            os.kill(program, signal.SIGTERM)
-        os._exit(0)
-
-
-if __name__ == "__main__":
-    _stop_with_caller()
-    main()

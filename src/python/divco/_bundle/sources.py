@@ -37,8 +37,10 @@ def is_own(path: str | os.PathLike[str] | None) -> bool:
         return False
     libraries = [os.path.dirname(os.__file__), os.path.dirname(os.path.dirname(__file__))]
     libraries += [os.environ[name] for name in _CACHE_VARIABLES if os.environ.get(name)]
-    libraries += [entry for entry in sys.path if _has_installed_packages(entry)]
-    return not any(file.is_relative_to(_resolve(folder)) for folder in libraries)
+    around = {str(folder) for folder in (file, *file.parents)}
+    if any(_resolve(folder) in around for folder in libraries):
+        return False
+    return not any(_resolve(entry) in around and _has_installed_packages(entry) for entry in sys.path)
 
 
 _resolve = functools.cache(os.path.realpath)

@@ -105,10 +105,13 @@ def import_worker() -> "type[Worker]":
 
 
 def import_ahead() -> bool:
-    """Imports what all children need. Returns False if that fails; each child then tries it, and reports the error."""
+    """Prepares what all children need. Returns False if that fails; each child then tries it, and reports the error."""
     gc.disable()  # imports leave little garbage, and searching for it takes a fifth of their time
     try:
         import_worker()
+        from divco._child.training import distributions
+
+        distributions.prepare_forks()
     except Exception:
         return False
     finally:

@@ -402,11 +402,10 @@ class Trial:
         Raises InputError for a built-in task and for code that you don't trust, and any exception of the constructor.
         Unless you pass `inexact=True`, it also refuses weights that aren't those which the trial has measured.
         """
-        from divco._client.loading import load_step
-
         with tempfile.TemporaryDirectory() as folder:
             options = to_options(output_dir=folder, inexact=inexact, trust_code=trust_code)
-            return load_step(self.id, self._use_checkpoint("load", at_step, *options), device, inexact)
+            loading = self._use_checkpoint("load", at_step, *options, meanwhile=_import_load_step)
+            return _import_load_step()(self.id, loading, device, inexact)
 
     @suggest(step="at_step")
     def batch(self, at_step: int, *, inexact: bool = False, trust_code: bool = False) -> Batch:
@@ -466,12 +465,21 @@ class Trial:
             warnings.warn(f"{self.id}: {lack}", stacklevel=4)
         return [pathlib.Path(file) for file in result["files"]]
 
-    def _use_checkpoint(self, command: str, at_step: int | str | None, *options: str) -> Json:
+    def _use_checkpoint(
+        self, command: str, at_step: int | str | None, *options: str, meanwhile: Callable[[], object] = lambda: None
+    ) -> Json:
         """Raises RuntimeError if the id no longer means the result that this object describes."""
         if at_step is not None:
-            return self._sweep._call(command, f"{self.id}@{at_step}", *options)
+            return call(command, f"{self.id}@{at_step}", *options, *self._sweep._place, meanwhile=meanwhile)
         final = self.weights_sha256 if self.state == "succeeded" else None
-        return call(command, self.id, *options, *self._sweep._place, weights=final or "")
+        return call(command, self.id, *options, *self._sweep._place, meanwhile=meanwhile, weights=final or "")
+
+
+def _import_load_step() -> Callable[[str, Json, str | torch.device | None, bool], Module]:
+    """Takes longer than the program, because it imports PyTorch and its compiler."""
+    from divco._client.loading import load_step
+
+    return load_step
 
 
 def follow(

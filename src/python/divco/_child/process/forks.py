@@ -101,6 +101,8 @@ def _reopen(file: int, offset: int) -> None:
 
 def list_family(process: int) -> list[int]:
     """Returns a process and its descendants. They have no group of their own, so that they end with the child's."""
+    if process == os.getpid() and not _has_forks():
+        return [process]  # a machine may have thousands of processes
     children = collections.defaultdict(list)
     for name in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError, IndexError):  # it has just ended
@@ -111,3 +113,11 @@ def list_family(process: int) -> list[int]:
     for member in family:
         family.extend(children.pop(member, []))
     return family
+
+
+def _has_forks() -> bool:
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
+    return True

@@ -22,8 +22,8 @@ States = dict[str, bytes]
 GLOBAL = ("random", "torch", "numpy", "cuda")
 """The paths of the global generators."""
 
-_SKIPPED_PACKAGES = sys.stdlib_module_names | {"networkx", "sympy", "torch"}
-"""PyTorch has only its default generators. Reading all its variables would copy 30 MB of the fork server's memory."""
+_SKIPPED_PACKAGES = sys.stdlib_module_names | {"divco", "mpmath", "networkx", "sympy", "torch"}
+"""PyTorch has only its default generators, and we have none. Reading these would copy 30 MB of the fork server."""
 
 _TWISTER = struct.Struct("<625Id")
 """Python's Mersenne Twister, and the second result of its latest `gauss`. That is a NaN once it has been used."""
