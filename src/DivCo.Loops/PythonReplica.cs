@@ -73,6 +73,8 @@ public sealed class PythonReplica : Replica
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.Tensors.HasFiles && HasTrained);
 
+    public override bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
+
     /// <summary>Number of the shards that run on this device.</summary>
     public int ChildCount => Python.Group.Children.Count;
 
@@ -91,9 +93,6 @@ public sealed class PythonReplica : Replica
     protected override bool HasLostExactness => _state.Audits.HasFailedAudit || _libraryChange is not null;
 
     protected override int UpdatesPerStep => 1;
-
-    /// <summary>True for most validations of a loop with many short epochs. Their checkpoints get no audit, and no proof of their own.</summary>
-    private bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
 
     /// <summary>True if the training is known to carry state that checkpoints don't hold.</summary>
     private bool HasUnsavedState => Python.Carried is not null;
@@ -192,9 +191,7 @@ public sealed class PythonReplica : Replica
         {
             // Save the state that the shards have just compared. An audit may rename found values, or leave the children ahead.
             _state.Tensors.Assemble();
-
-            // Undoing a rehearsal uploads the state, so a GPU keeps the second one as its next step.
-            _state.Audits.Audit(mayTrain: due.End == RunEnd.None && Memory.IsOnGpu, abort);
+            _state.Audits.Audit(mayTrain: due is { End: RunEnd.None, MayEndEarly: false }, abort);
         }
     }
 
@@ -213,8 +210,15 @@ public sealed class PythonReplica : Replica
         return [.. _state.NameRows(step).SelectMany(shard => shard).Select(ChildFinding.Clean)];
     }
 
-    public override Divergence? FindDivergence(bool checksState) =>
-        checksState || MayBeSpoiled() ? Divergence.FindInState(this) : null;
+    public override Divergence? FindDivergence(bool checksState)
+    {
+        if (checksState)
+        {
+            _state.Tensors.BeginCheckpoint();
+        }
+
+        return checksState || MayBeSpoiled() ? Divergence.FindInState(this) : null;
+    }
 
     public override Finding? FindSpoilingStep(IStepRunner steps, int end, Deadline deadline)
     {
@@ -381,7 +385,7 @@ public sealed class PythonReplica : Replica
     {
         var history = ReadHistory();
         var hasSign = !history.Losses.Values.Concat(history.Gauges.Values).All(double.IsFinite);
-        return (hasSign || Step % DueWork.CheckEvery == 0) && !_state.Tensors.IsFinite();
+        return (hasSign || IsValidated || Step % DueWork.CheckEvery == 0) && !_state.Tensors.IsFinite();
     }
 
     private static StateFiles ReadFiles(StateTransfer transfer)

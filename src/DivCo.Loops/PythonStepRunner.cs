@@ -162,7 +162,7 @@ internal sealed class PythonStepRunner : IStepRunner
         }
 
         Reach(first + count);
-        _state.AddRecords([.. Enumerable.Range(0, count).Select(Join)]);
+        _state.AddRecords(shards is [var only] ? only.Records : [.. Enumerable.Range(0, count).Select(Join)]);
 
         ChildRecord Join(int position) => ChildRecord.Join([.. shards.Select(shard => shard.Records[position])]);
     }

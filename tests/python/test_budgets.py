@@ -5,11 +5,14 @@ import contextlib
 import copy
 import ctypes
 import json
+from unittest import mock
 
 import iteration_steps
 import pytest
 import torch
+from divco._child.training import finite
 from divco._child.training.exchange import direct_route
+from divco._core import tensors
 from forked_shards import Shard, run_shards
 from ordinary_steps import Base
 from plain_training import train_plainly
@@ -136,6 +139,23 @@ class TestOnCpu:
             checkpoint = trial.read_state()
             checkpoint[file][name].view(torch.int32)[7, 9] ^= 1
             assert send(other.load(2, checkpoint).worker.state.inspect_state) != expected
+
+    def test_the_checksum_of_a_large_tensor_does_not_depend_on_its_blocks(self, monkeypatch):
+        weight = torch.randn(1_000_003)
+        in_blocks = tensors.checksum(weight)
+        monkeypatch.setattr(tensors, "_CACHED_ROWS", len(weight))
+        assert tensors.checksum(weight) == in_blocks
+
+    def test_only_tensors_without_a_finite_sum_are_searched_for_nans(self):
+        named = {
+            "usual": torch.ones(4),
+            "huge": torch.full([4], 3e38),
+            "infinite": torch.tensor([torch.inf, -torch.inf]),
+            "nan": torch.tensor([1, torch.nan]),
+        }
+        with mock.patch.object(finite, "grade", wraps=finite.grade) as grade:
+            assert finite.read_grades(named) == {"infinite": finite.INFINITE, "nan": finite.NAN}
+        assert len(grade.call_args.args[0]) == 3
 
 
 def read_counters():

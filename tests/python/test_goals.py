@@ -1,9 +1,13 @@
 """Tests how sweeps rank and stop loops that validate themselves. LoopSweepTests has the rules."""
 
+import collections
 import json
+import os
 import pathlib
+import signal
 
 import divco
+import markers
 import pytest
 import torch
 from assertions import assert_mentions
@@ -73,6 +77,48 @@ def test_any_name_ranks_the_checkpoints_of_the_validations():
     best, last, eighth = (trial.state_dict(at_step=at)["model.bias"] for at in (None, "last", 8))
     assert best.equal(eighth)
     assert not best.equal(last)
+
+
+def main_with_many_validations(killed_step=None):
+    """Its error is lowest at step 100. The file calls has the number of each call of its step."""
+    model = torch.nn.Linear(4, 4)
+    optimizer = torch.optim.SGD(model.parameters(), 0.01)
+
+    def train_step(batch, step):
+        markers.append("calls", f"{step} ")
+        if step == killed_step and markers.take("kill"):
+            os.kill(os.getpid(), signal.SIGKILL)
+        loss = model(batch).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        return loss
+
+    def validate(step):
+        return {"error": abs(step - 100) if step <= 10 or step % 50 == 0 else 500}
+
+    return divco.Loop(train_step, DataLoader(torch.randn(16, 4), 4), validate=validate, validate_every=2)
+
+
+@pytest.mark.slow
+def test_late_validations_only_get_the_checkpoints_that_can_count():
+    def train(name, **settings):
+        shared = {"steps": 300, "devices": "cpu:1", "goal": {"error": "minimize"}, "id": name}
+        return divco.run(main_with_many_validations, **shared | settings).best
+
+    pathlib.Path("kill").touch()
+    killed = train("killed", arguments={"killed_step": 140})
+    assert not pathlib.Path("kill").exists()
+    calls = collections.Counter(map(int, pathlib.Path("calls").read_text().split()))
+    assert (calls[120], calls[200], calls[220]) == (2, 2, 1)  # repeated after the kill, audited, and neither
+
+    patient = train("patient", early_terminate={"patience": 60})
+    assert (killed.step, killed.best_step, list_saved(killed)) == (300, 100, [100, 298, 300])
+    assert (patient.step, patient.best_step, list_saved(patient)) == (220, 100, [100, 200, 220])
+    for name in ("error", "mean/train_loss"):
+        assert [step for step, _ in read_curve(killed, name)] == list(range(2, 301, 2))
+        assert read_curve(killed, name)[:110] == read_curve(patient, name)
+    assert killed.state_dict()["model.bias"].equal(patient.state_dict()["model.bias"])
 
 
 @pytest.mark.slow

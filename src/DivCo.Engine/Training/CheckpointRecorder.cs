@@ -113,6 +113,7 @@ internal sealed class CheckpointRecorder : IDisposable
                     ?.SetTag("divco.step", copy.Step);
         try
         {
+            _run.WaitForReports();
             var facts = Describe(_run, copy, metrics, history);
             var written = _run.Output.WriteWithRetry(
                 () => _run.Checkpoints.Write(copy.Step, copy.WriteWeights, copy.WriteOptimizer, facts),

@@ -15,10 +15,22 @@ public readonly record struct DueWork(RunEnd End, bool Measurement, bool Report,
     /// <summary>True if the state is checked and saved.</summary>
     public bool Checkpoint => Measurement || End == RunEnd.Stop;
 
+    /// <summary>True if the trial's patience may run out at this step, so that no other follows.</summary>
+    public bool MayEndEarly { get; init; }
+
     /// <param name="isValidated">True if the step has ended with a loop's validation.</param>
-    public static DueWork After(int step, TrainingConfig config, RunEnd end, bool isValidated, bool wantsRecovery)
+    /// <param name="keepsValidation">True if that validation needs a checkpoint even if the run goes on.</param>
+    public static DueWork After(
+        int step,
+        TrainingConfig config,
+        RunEnd end = RunEnd.None,
+        bool isValidated = false,
+        bool keepsValidation = false,
+        bool wantsRecovery = false
+    )
     {
-        var measurement = end == RunEnd.Close || isValidated || step % config.CheckpointEvery == 0;
+        var savesValidation = isValidated && (keepsValidation || wantsRecovery || end == RunEnd.Stop);
+        var measurement = end == RunEnd.Close || savesValidation || step % config.CheckpointEvery == 0;
         var checkpoint = measurement || end == RunEnd.Stop;
         var report = end != RunEnd.None || isValidated || step % config.ReportEvery == 0;
         var reading = checkpoint || report || step % CheckEvery == 0;
@@ -29,7 +41,7 @@ public readonly record struct DueWork(RunEnd End, bool Measurement, bool Report,
     public static int FindNext(int step, TrainingConfig config, int latest)
     {
         var next = step + 1;
-        while (next < latest && After(next, config, RunEnd.None, isValidated: false, wantsRecovery: false) == default)
+        while (next < latest && After(next, config) == default)
         {
             next++;
         }

@@ -79,7 +79,10 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>True if the latest step has ended with a loop's validation.</summary>
     public bool IsValidated => Validates && ReadHistory().Validation?.Step == Step;
 
-    /// <summary>True if every run saves the current state, however long the trial is.</summary>
+    /// <summary>True for most validations of a loop with many short epochs. They get no audit, and their checkpoints no proof of their own.</summary>
+    public virtual bool SkipsChecks => false;
+
+    /// <summary>True if the current state is validated, or if every run saves it, however long the trial is.</summary>
     internal bool IsAtRegularCheckpoint =>
         IsBetweenSteps && (IsValidated || Step % Config.CheckpointEvery == 0) && ReadHistory().HasUpdates;
 

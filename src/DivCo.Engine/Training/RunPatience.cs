@@ -12,6 +12,13 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
     /// <summary>Why the trial ends before its last step. Null while it goes on.</summary>
     public string? End { get; private set; }
 
+    /// <summary>True if the next call of <see cref="Check"/> may end the trial. Read it between two steps.</summary>
+    public bool MayRunOut =>
+        run.Patience?.MayRunOut(Replica.ReadHistory().Plateau ?? Plateau.None, Replica.Step) == true;
+
+    /// <summary>True if the present validation may be the trial's last, or if only its checkpoint would have the metric.</summary>
+    public bool NeedsCheckpoint => run.Patience is { } patience && (MayRunOut || !HasValidated(patience));
+
     private Replica Replica => run.Replica;
 
     /// <summary>Counts a loop's validation of the present state. Without a validation, the checkpoints that every run has count. A new run must call it before its first step.</summary>
@@ -25,13 +32,12 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
         }
 
         var history = Replica.ReadHistory();
-        var validated = Replica.IsValidated ? history.Validation!.Metrics : null;
-        var isKnown = validated?.ContainsKey(patience.MetricName) == true;
+        var isKnown = HasValidated(patience);
         exchange.WaitForResults(unfinished: isKnown ? int.MaxValue : 0, abort);
         var plateau = history.Plateau ?? Plateau.None;
         if (run.IsFirstRank)
         {
-            plateau = patience.Count(plateau, step, isKnown ? validated! : ReadMetrics(step));
+            plateau = patience.Count(plateau, step, isKnown ? history.Validation!.Metrics : ReadMetrics(step));
         }
 
         // A lost worker may have interrupted this exchange in an earlier run, so all ranks take the whole plateau of rank 0.
@@ -39,6 +45,9 @@ internal sealed class RunPatience(TrainingRun run, PauseExchange exchange, Cance
         Replica.SetPlateau(plateau);
         End = patience.FindEnd(plateau, Replica.Validates ? "validation" : "checkpoint");
     }
+
+    private bool HasValidated(Patience patience) =>
+        Replica.IsValidated && Replica.ReadHistory().Validation!.Metrics.ContainsKey(patience.MetricName);
 
     /// <summary>Returns the metrics of the newest readable checkpoint of a step. Empty if there is none.</summary>
     private IReadOnlyDictionary<string, double> ReadMetrics(int step)

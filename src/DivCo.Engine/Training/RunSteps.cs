@@ -6,10 +6,17 @@ internal sealed class RunSteps(
     IStepRunner runner,
     ReportedMetrics metrics,
     RecoveryClock clock,
+    RunPatience patience,
     PauseExchange exchange,
     CancellationToken abort
 )
 {
+    private readonly ValidationChoice _validations = new(
+        run.KeepsBestBy,
+        run.Replica.Config.Spec.Checkpoint.KeepLast,
+        run.Replica.Config.Spec.Checkpoint.KeepBest,
+        run.LastStep
+    );
     private bool _isStopped;
     private int _reportedStep = run.Replica.Step;
 
@@ -33,8 +40,14 @@ internal sealed class RunSteps(
 
         var wantsRecovery = clock.EndStep();
         var step = run.Replica.Step;
-        var due = DueWork.After(step, run.Replica.Config, FindEnd(), run.Replica.IsValidated, wantsRecovery);
-        due = due with { Report = due.Report && step > _reportedStep };
+        var isValidated = run.Replica.IsValidated;
+        var keepsValidation = isValidated && CountValidation();
+        var due = DueWork.After(step, run.Replica.Config, FindEnd(), isValidated, keepsValidation, wantsRecovery);
+        due = due with
+        {
+            Report = due.Report && step > _reportedStep,
+            MayEndEarly = due.Checkpoint && patience.MayRunOut,
+        };
         _reportedStep = due.Report ? step : _reportedStep;
         if (step > first)
         {
@@ -43,6 +56,13 @@ internal sealed class RunSteps(
 
         run.StepFlag.EndStep();
         return due;
+    }
+
+    /// <summary>Returns true if the sweep, an audit or the patience needs a checkpoint of the step's validation.</summary>
+    private bool CountValidation()
+    {
+        var mayBeKept = _validations.Count(run.Replica.ReadHistory().Validation!);
+        return mayBeKept || !run.Replica.SkipsChecks || patience.NeedsCheckpoint;
     }
 
     /// <summary>Only rank 0 knows the reason for a stop, because the others may not have got it yet.</summary>

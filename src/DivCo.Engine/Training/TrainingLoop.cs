@@ -104,10 +104,10 @@ public static class TrainingLoop
             () => runner.HiddenExchange,
             () => checkpoints.Waited
         );
-        var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), exchange, abort);
+        var patience = new RunPatience(run, exchange, abort);
+        var steps = new RunSteps(run, runner, metrics, new RecoveryClock(run, exchange), patience, exchange, abort);
         var reports = new RunReports(run, metrics);
         var checks = new RunChecks(run, checkpoints, exchange, abort);
-        var patience = new RunPatience(run, exchange, abort);
 
         measurement.Begin();
         checkpoints.CompleteEarlierRuns();

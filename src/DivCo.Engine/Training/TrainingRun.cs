@@ -1,3 +1,4 @@
+using DivCo.Api.V1;
 using DivCo.Collectives;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
@@ -61,6 +62,12 @@ public sealed record TrainingRun
     public required Action<StepReport> Report { get; init; }
 
     /// <summary>
+    /// Called on rank 0, on a background thread, before a checkpoint is written. It waits briefly until the reports so far are stored, because a
+    /// run that resumes from that checkpoint can't repeat them.
+    /// </summary>
+    public Action WaitForReports { get; init; } = () => { };
+
+    /// <summary>
     /// Called on rank 0 with the metrics of the trial's initial weights, before those of any checkpoint. Null on all ranks to leave them unmeasured.
     /// </summary>
     public Action<StepReport>? StartMeasured { get; init; }
@@ -113,6 +120,9 @@ public sealed record TrainingRun
 
     /// <summary>The metrics that the sweep ranks by. A loop fails if it lacks one after its first validation, or else at its first checkpoint. Must be the same on all ranks.</summary>
     public IReadOnlyList<string> Goals { get; init; } = [];
+
+    /// <summary>The metric by which the sweep keeps a trial's best checkpoints. Null to save every validation of a loop. Must be the same on all ranks.</summary>
+    public Metric? KeepsBestBy { get; init; }
 
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>
     public int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);

@@ -16,27 +16,28 @@ internal sealed class LoopHistory(PythonStep python, Action<string> warn)
     /// <summary>Returns the picture of the latest validation as PNG, only once. Null if there is none.</summary>
     public byte[]? TakePicture() => Interlocked.Exchange(ref _picture, null);
 
-    /// <summary>Adds the numbers of a step, for all shards.</summary>
-    public void Add(int step, ChildRecord record, string? mainLoss)
+    /// <summary>Adds the numbers of some steps, for all shards. Only the last of them can have a validation, which ends a span.</summary>
+    public void Add(int lastStep, IReadOnlyList<ChildRecord> records, string? mainLoss)
     {
-        var curves = LoopMetrics.SelectCurves(record.Curves, Current.Losses.Keys.ToHashSet(), warn);
-        var numbers = LoopMetrics.CreateRecord(step, python.Definition, record with { Curves = curves });
-        var history = Current.Add([numbers], mainLoss: mainLoss);
-        if (!_hasWarnedOfLoss && LoopMetrics.DescribeNonFinite(step, curves) is { } warning)
+        var known = Current.Losses.Keys.ToHashSet();
+        List<UpdateRecord> updates = [];
+        foreach (var record in records)
         {
-            _hasWarnedOfLoss = true;
-            warn(warning);
+            var step = lastStep - records.Count + 1 + updates.Count;
+            var curves = LoopMetrics.SelectCurves(record.Curves, known, warn);
+            known.UnionWith(curves.Keys);
+            updates.Add(LoopMetrics.CreateRecord(step, python.Definition, record with { Curves = curves }));
+            WarnOfFirstNonFinite(step, curves);
         }
 
-        Current = record.Validation is null
-            ? history
-            : history with
-            {
-                Validation = LoopMetrics.NameValidation(step, record.Validation, history, warn),
-            };
+        Current = Current.Add(updates, mainLoss);
+        if (records[^1].Validation is { } returned)
+        {
+            Current = Current with { Validation = NameValidation(lastStep, returned) };
+        }
     }
 
-    /// <summary>Names the results of a validation that doesn't become part of the history.</summary>
+    /// <summary>Names the results of a validation. They don't become part of the history.</summary>
     public LatestValidation NameValidation(int step, IReadOnlyDictionary<string, double> returned) =>
         LoopMetrics.NameValidation(step, returned, Current, warn);
 
@@ -52,6 +53,15 @@ internal sealed class LoopHistory(PythonStep python, Action<string> warn)
         catch (InvalidDataException e)
         {
             throw python.Child.Reject(e.Message);
+        }
+    }
+
+    private void WarnOfFirstNonFinite(int step, IReadOnlyDictionary<string, double> curves)
+    {
+        if (!_hasWarnedOfLoss && LoopMetrics.DescribeNonFinite(step, curves) is { } warning)
+        {
+            _hasWarnedOfLoss = true;
+            warn(warning);
         }
     }
 }

@@ -124,11 +124,7 @@ internal sealed class PythonState : IDisposable
     /// <summary>Adds the numbers of the latest steps, each for all shards. The caller has borrowed the children.</summary>
     public void AddRecords(IReadOnlyList<ChildRecord> records)
     {
-        foreach (var (at, record) in records.Index())
-        {
-            History.Add(step: Step - records.Count + 1 + at, record, mainLoss: LossNames.FirstOrDefault());
-        }
-
+        History.Add(lastStep: Step, records, mainLoss: LossNames.FirstOrDefault());
         if (IsValidated)
         {
             History.ReadPicture();

@@ -28,6 +28,9 @@ internal sealed class StateTensors(PythonStep python, SharedCopies copies, bool 
     /// <summary>True if rehearsals need <see cref="LendShared"/>.</summary>
     public bool IsSharedByShards => Group.Seat is not null && sharesCopies;
 
+    /// <summary>True if a checkpoint needs the hashes of all tensors, to compare the shards or to find a shared copy.</summary>
+    private bool NeedsInspection => isSharded || sharesCopies || Group.Seat is not null;
+
     private ShardGroup Group => python.Group;
 
     private int Step => Group.Step;
@@ -75,8 +78,17 @@ internal sealed class StateTensors(PythonStep python, SharedCopies copies, bool 
             return known;
         }
 
-        // An inspection hashes all tensors. Only shards and GPUs need that for their checkpoint anyway.
-        return !isSharded && !sharesCopies && IsFinite() ? [] : Inspect().NonFinite;
+        return !NeedsInspection && IsFinite() ? [] : Inspect().NonFinite;
+    }
+
+    /// <summary>Reads the state for a checkpoint. The same request finds its NaNs, and its files undo the rehearsals that follow.</summary>
+    /// <remarks>Shards and GPUs begin with an inspection instead, which <see cref="ListNonFinite"/> makes.</remarks>
+    public void BeginCheckpoint()
+    {
+        if (!NeedsInspection)
+        {
+            EnsureSaved();
+        }
     }
 
     /// <summary>Returns false if <see cref="ListNonFinite"/> would name a tensor. It costs far less.</summary>
@@ -100,10 +112,11 @@ internal sealed class StateTensors(PythonStep python, SharedCopies copies, bool 
         return sha256;
     }
 
-    /// <summary>Runs a rehearsal or a measurement, which a GPU's child undoes with the state's files. The caller has borrowed the children.</summary>
+    /// <summary>Runs a rehearsal or a measurement, which the child undoes with the state's files. The caller has borrowed the children.</summary>
+    /// <remarks>A CPU's child copies the state itself, unless a checkpoint has done that already.</remarks>
     public T LendOwn<T>(Func<T> use)
     {
-        if (!sharesCopies)
+        if (!sharesCopies && (_listed is null || NeedsInspection))
         {
             return use();
         }

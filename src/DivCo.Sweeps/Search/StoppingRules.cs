@@ -16,8 +16,10 @@ public static class StoppingRules
     ];
 
     /// <summary>Returns true if a sweep's <c>early_terminate</c> asks for one of these rules. With only <c>patience</c>, no trials are compared.</summary>
-    public static bool ComparesTrials(SweepSpec spec) =>
-        spec.EarlyTerminate is { HasType: true } or { HasPatience: false };
+    public static bool ComparesTrials(SweepSpec spec) => ComparesTrials(spec.EarlyTerminate);
+
+    /// <inheritdoc cref="ComparesTrials(SweepSpec)"/>
+    public static bool ComparesTrials(EarlyTerminate? rule) => rule is { HasType: true } or { HasPatience: false };
 
     /// <summary>Returns the rule with this name. The name must be valid.</summary>
     public static IStoppingRule Get(string name) => All.First(rule => rule.Name == name).Rule;

@@ -62,6 +62,22 @@ public sealed class ReportSenderTests
         Assert.Equal([20], _checkpoints);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Losses_that_wait_for_the_next_call_arrive_before_a_checkpoint_and_after_a_failure(bool hasFailed)
+    {
+        _answers.SetResult();
+        using var reports = Sender();
+        reports.EnqueueStep(Report(1));
+        await _hasRecorded.Task.WaitAsync(TestContext.Current.CancellationToken);
+        reports.Resend([Report(2), Report(3)]);
+
+        Action wait = hasFailed ? reports.Dispose : reports.WaitForLosses;
+        wait();
+        Assert.Equal([1, 2, 3], _losses);
+    }
+
     /// <summary>Creates an event whose waiters continue on their own threads, so that a test never blocks the sender.</summary>
     private static TaskCompletionSource NewEvent() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 

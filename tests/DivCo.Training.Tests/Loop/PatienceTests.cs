@@ -36,7 +36,9 @@ public sealed class PatienceTests
         {
             var step = 10 * (index + 1);
             var metrics = new Dictionary<string, double> { [double.IsPositiveInfinity(value) ? "y" : "x"] = value };
+            var mayRunOut = patience.MayRunOut(plateau, step);
             plateau = patience.Count(plateau, step, metrics);
+            Assert.True(mayRunOut || patience.FindEnd(plateau) is null);
             Assert.Equal(plateau, patience.Count(plateau, step, metrics));
         }
 

@@ -88,23 +88,20 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
         );
     }
 
-    /// <exception cref="IOException">The line can't be written now. The caller may try again.</exception>
-    /// <exception cref="UnauthorizedAccessException">The line can't be written now. The caller may try again.</exception>
-    public async Task Append(MetricsLine line)
+    /// <summary>Adds one or more lines with a single write.</summary>
+    /// <exception cref="IOException">The lines can't be written now. The caller may try again.</exception>
+    /// <exception cref="UnauthorizedAccessException">The lines can't be written now. The caller may try again.</exception>
+    public async Task Append(params IReadOnlyList<MetricsLine> lines)
     {
         var file = _file ??= Open();
-        var content = (line with { At = null }).Write();
-        if (content == _last)
-        {
-            return;
-        }
+        var unwritten = lines.Skip(WriteWithoutTime(lines[0]) == _last ? 1 : 0);
+        var bytes = Encoding.UTF8.GetBytes(string.Concat(unwritten.Select(line => line.Write() + "\n")));
 
-        // First remove the partial line that a failed attempt may have left. A file can be truncated even if the disk is full.
+        // First remove the lines that a failed attempt may have left. A file can be truncated even if the disk is full.
         RandomAccess.SetLength(file, _end);
-        var bytes = Encoding.UTF8.GetBytes(line.Write() + "\n");
         await RandomAccess.WriteAsync(file, bytes, _end);
-        _end = _end + bytes.Length;
-        _last = content;
+        _end += bytes.Length;
+        _last = WriteWithoutTime(lines[^1]);
     }
 
     /// <summary>
@@ -226,9 +223,11 @@ internal sealed class MetricsFile(string path, SweepClaim? claim = null)
         foreach (var (begin, bytes) in ReadLinesBackwards(file).Take(1))
         {
             _end = begin + bytes.Length + 1;
-            _last = MetricsLine.Parse(bytes) is { } last ? (last with { At = null }).Write() : "";
+            _last = MetricsLine.Parse(bytes) is { } last ? WriteWithoutTime(last) : "";
         }
     }
+
+    private static string WriteWithoutTime(MetricsLine line) => (line with { At = null }).Write();
 
     private static SafeFileHandle OpenHandle(string path, FileMode mode) =>
         File.OpenHandle(path, mode, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);

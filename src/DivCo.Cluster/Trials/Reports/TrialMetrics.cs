@@ -62,22 +62,25 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     )
     {
         await RequireClaim();
-        foreach (var (step, metrics) in losses)
+        List<MetricsLine> lines = [];
+        foreach (var (step, metrics) in losses.DistinctBy(loss => loss.Step))
         {
             if (step == firstStep && _latest.Start is null)
             {
-                await Add(epoch, step, LineKind.Start, metrics);
+                lines.Add(CreateLine(epoch, step, LineKind.Start, metrics));
             }
             else if (step > Math.Max(firstStep, _latest.StepOfLosses))
             {
-                await Add(epoch, step, LineKind.Losses, metrics);
+                lines.Add(CreateLine(epoch, step, LineKind.Losses, metrics));
             }
 
-            if (validations?.GetValueOrDefault(step) is { } validated)
+            if (validations?.GetValueOrDefault(step) is { } validated && await AreNew(step, validated))
             {
-                await AddCheckpoint(epoch, step, validated);
+                lines.Add(CreateLine(epoch, step, LineKind.Checkpoint, validated));
             }
         }
+
+        await Add(lines);
     }
 
     /// <summary>Adds skipped updates, except those that skips.jsonl already has.</summary>
@@ -87,9 +90,12 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
     public async Task Add(uint epoch, CheckpointEntry checkpoint)
     {
         await RequireClaim();
-        if (checkpoint is { HasMetrics: true, IsUnmeasured: false })
+        if (
+            checkpoint is { HasMetrics: true, IsUnmeasured: false }
+            && await AreNew(checkpoint.Step, checkpoint.Metrics)
+        )
         {
-            await AddCheckpoint(epoch, checkpoint.Step, checkpoint.Metrics);
+            await Add([CreateLine(epoch, checkpoint.Step, LineKind.Checkpoint, checkpoint.Metrics)]);
         }
     }
 
@@ -136,21 +142,33 @@ internal sealed class TrialMetrics(TrialId id, string path, TimeProvider time, S
         }
     }
 
-    private async Task AddCheckpoint(uint epoch, int step, Dictionary<string, double> metrics)
+    /// <summary>Returns true unless the file has these metrics of a checkpoint already.</summary>
+    private async Task<bool> AreNew(int step, Dictionary<string, double> metrics)
     {
-        var known = _checkpoints ??= await _file.CountCheckpointMetrics();
-        if (metrics.Count > known.GetValueOrDefault(step))
-        {
-            await Add(epoch, step, LineKind.Checkpoint, metrics);
-            known[step] = metrics.Count;
-        }
+        _checkpoints ??= await _file.CountCheckpointMetrics();
+        return metrics.Count > _checkpoints.GetValueOrDefault(step);
     }
 
-    private async Task Add(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics)
+    private MetricsLine CreateLine(uint epoch, int step, LineKind kind, Dictionary<string, double> metrics) =>
+        new($"{id}", step, epoch, kind, metrics) { At = time.GetUtcNow() };
+
+    private async Task Add(List<MetricsLine> lines)
     {
-        var line = new MetricsLine($"{id}", step, epoch, kind, metrics) { At = time.GetUtcNow() };
-        await _file.Append(line);
-        _latest.Add(line);
+        if (lines.Count == 0)
+        {
+            return;
+        }
+
+        await _file.Append(lines);
+        foreach (var line in lines)
+        {
+            _latest.Add(line);
+            if (line.Kind == LineKind.Checkpoint)
+            {
+                _checkpoints?[line.Step] = line.Metrics.Count;
+            }
+        }
+
         BumpRevision();
     }
 }

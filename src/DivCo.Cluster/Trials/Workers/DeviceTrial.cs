@@ -7,6 +7,7 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Images;
+using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -158,6 +159,7 @@ internal abstract class DeviceTrial(
                     Warn(warning);
                 }
             },
+            WaitForReports = reports.WaitForLosses,
             StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
             Skipped = report =>
             {
@@ -172,6 +174,7 @@ internal abstract class DeviceTrial(
             Halt = Halt,
             Patience = Ticket.FindPatience(),
             Goals = Ticket.Goals,
+            KeepsBestBy = StoppingRules.ComparesTrials(Ticket.EarlyTerminate) ? null : Ticket.WatchedMetric,
 
             // The last checkpoint is at most one interval old, and rank 0 computes the shards of all ranks.
             RecomputationTime = Ticket.IsInSearch

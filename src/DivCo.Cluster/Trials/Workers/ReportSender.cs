@@ -20,9 +20,19 @@ internal sealed class ReportSender : IDisposable
     /// Maximum number of losses in a call. With more, the trial's grain could write for so long that its lease on the devices expires.
     /// </summary>
     private const int MostPerCall = 256;
+
+    /// <summary>Number of queued losses that end the sender's pause. The next rank 0 could only repeat a limited number.</summary>
+    private const int MostInPause = 32;
+
     private static readonly TimeSpan _retryAfter = TimeSpan.FromMilliseconds(250);
 
-    private readonly Channel<StepReport> _losses = Channel.CreateUnbounded<StepReport>();
+    /// <summary>The pause between two calls with losses. A call costs as much as a tiny step, so fast trainings send several reports in one.</summary>
+    private static readonly TimeSpan _lossPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan _lossDeadline = TimeSpan.FromSeconds(1);
+
+    private readonly Channel<QueuedLoss> _losses = Channel.CreateUnbounded<QueuedLoss>();
+    private readonly SemaphoreSlim _pauseEnds = new(initialCount: 0);
+    private readonly CancellationTokenSource _completed = new();
     private readonly Channel<CheckpointEntry> _checkpoints = Channel.CreateUnbounded<CheckpointEntry>();
     private readonly Channel<TrialSkip> _skips = Channel.CreateUnbounded<TrialSkip>();
     private readonly CancellationTokenSource _closed = new();
@@ -33,6 +43,7 @@ internal sealed class ReportSender : IDisposable
     private readonly TimeProvider _time;
     private readonly ILogger _log;
     private readonly Task _pump;
+    private volatile Task _newestLoss = Task.CompletedTask;
 
     public ReportSender(
         ITrialReports trial,
@@ -70,7 +81,26 @@ internal sealed class ReportSender : IDisposable
             _output.Close(_losses, "cannot record its losses, because the server that leads it doesn't answer");
         }
 
-        _losses.Writer.TryWrite(report);
+        var loss = new QueuedLoss(report);
+        if (_losses.Writer.TryWrite(loss))
+        {
+            _newestLoss = loss.Sent.Task;
+        }
+
+        if (_losses.Reader.Count == MostInPause)
+        {
+            _pauseEnds.Release();
+        }
+    }
+
+    /// <summary>Sends the queued losses now, and waits until the grain has them, but at most for a second. Any thread may call this.</summary>
+    public void WaitForLosses()
+    {
+        if (_newestLoss is { IsCompleted: false } newest)
+        {
+            _pauseEnds.Release();
+            newest.Wait(_lossDeadline);
+        }
     }
 
     public void EnqueueSkips(IEnumerable<TrialSkip> skips)
@@ -97,6 +127,7 @@ internal sealed class ReportSender : IDisposable
     public void Dispose()
     {
         Complete();
+        WaitForLosses();
         _closed.Cancel();
     }
 
@@ -105,26 +136,44 @@ internal sealed class ReportSender : IDisposable
         _losses.Writer.TryComplete();
         _checkpoints.Writer.TryComplete();
         _skips.Writer.TryComplete();
+        _completed.Cancel();
     }
 
     private async Task SendLosses()
     {
         while (await _losses.Reader.WaitToReadAsync())
         {
-            List<(int Step, Dictionary<string, double> Metrics)> reports = [];
-            Dictionary<int, Dictionary<string, double>> validations = [];
-            while (reports.Count < MostPerCall && _losses.Reader.TryRead(out var report))
+            List<QueuedLoss> losses = [];
+            while (losses.Count < MostPerCall && _losses.Reader.TryRead(out var loss))
             {
-                reports.Add((report.Step, report.Metrics.ToDictionary()));
-                if (report.Validated is { } validated)
-                {
-                    validations[report.Step] = validated.ToDictionary();
-                }
+                losses.Add(loss);
             }
 
             _output.Open(_losses);
-            await Send(() => _trial.Report(_epoch, [.. reports], validations));
+            await Send(losses.ConvertAll(loss => loss.Report));
+            losses.ForEach(loss => loss.Sent.SetResult());
+            if (_losses.Reader.Count < MostInPause)
+            {
+                Task pause = _pauseEnds.WaitAsync(_lossPause, _completed.Token);
+                await pause.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
         }
+    }
+
+    private Task Send(List<StepReport> reports)
+    {
+        List<(int Step, Dictionary<string, double> Metrics)> losses = [];
+        Dictionary<int, Dictionary<string, double>> validations = [];
+        foreach (var report in reports)
+        {
+            losses.Add((report.Step, report.Metrics.ToDictionary()));
+            if (report.Validated is { } validated)
+            {
+                validations[report.Step] = validated.ToDictionary();
+            }
+        }
+
+        return Send(() => _trial.Report(_epoch, [.. losses], validations));
     }
 
     private async Task SendSkips()
@@ -185,5 +234,10 @@ internal sealed class ReportSender : IDisposable
         }
 
         _output.Open(report);
+    }
+
+    private sealed record QueuedLoss(StepReport Report)
+    {
+        public TaskCompletionSource Sent { get; } = new();
     }
 }

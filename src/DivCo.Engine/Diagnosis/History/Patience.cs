@@ -32,6 +32,9 @@ public sealed class Patience(EarlyTerminate rule, Metric goal)
         return isBetter ? new(step, step, value, Length: 0) : before with { Step = step, Length = before.Length + 1 };
     }
 
+    /// <summary>Returns true if the trial ends at a step unless its value there is better.</summary>
+    public bool MayRunOut(Plateau before, int step) => before.Length + 1 >= rule.Patience && step >= rule.MinSteps;
+
     /// <summary>Returns the reason why the trial ends at the plateau's last step. Null if it goes on.</summary>
     /// <param name="counted">The word for what the plateau counts.</param>
     public string? FindEnd(Plateau plateau, string counted = "checkpoint")

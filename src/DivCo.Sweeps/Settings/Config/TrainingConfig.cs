@@ -144,7 +144,7 @@ public sealed record TrainingConfig
     /// <summary>Number of steps between checkpoints. There is always a checkpoint after the last step.</summary>
     [Setting(
         CheckpointSteps.Path,
-        "Steps between two checkpoints. A built-in task measures each. A loop also gets one at each validation, and only those have its metrics. In between, a trial saves its state by the clock.",
+        "Steps between two checkpoints. A built-in task measures each. A loop also gets one at its validations, and only those have its metrics. In between, a trial saves its state by the clock.",
         Min = 1,
         Max = CheckpointSteps.Never,
         DefaultFrom = nameof(CheckpointEveryDefault),

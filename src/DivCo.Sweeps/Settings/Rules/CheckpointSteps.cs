@@ -14,6 +14,9 @@ public static class CheckpointSteps
     /// <summary>The largest value, and the default of a loop that validates. Its only regular checkpoints are then those of its validations.</summary>
     public const int Never = 10_000_000;
 
+    /// <summary>The default of <c>checkpoint.keep_last</c>.</summary>
+    public const int UsualKeepLast = 2;
+
     /// <summary>The fewest values of its goal that a trial gets by default. Fewer make no curve, and leave early stopping nothing to decide.</summary>
     public const int Fewest = 10;
 

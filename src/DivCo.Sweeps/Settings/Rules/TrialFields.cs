@@ -35,7 +35,14 @@ public static class TrialFields
 }
 
 /// <summary>Settings that only the cluster uses. They are declared here, because the rules can't see the cluster's code.</summary>
-[Setting("checkpoint.keep_last", "Newest checkpoints to keep.", Type = typeof(int), Min = 1, Max = 1000, Default = 2)]
+[Setting(
+    "checkpoint.keep_last",
+    "Newest checkpoints to keep.",
+    Type = typeof(int),
+    Min = 1,
+    Max = 1000,
+    Default = CheckpointSteps.UsualKeepLast
+)]
 [Setting(
     "checkpoint.keep_best",
     "Number of best checkpoints by the sweep's metric to keep besides the newest.",

@@ -42,6 +42,7 @@ _DIGITS = 16
 _LONGEST_PATH = 400
 _COLUMNS = 512  # of the 64-bit words that a checksum adds up
 _SUMMED_ROWS = 128
+_CACHED_ROWS = 256
 _PIECE_BYTES = 4 << 20
 _GOLDEN, *_MIXERS = (word - (1 << 64) for word in (0x9E3779B97F4A7C15, 0xFF51AFD7ED558CCD, 0xC4CEB9FE1A85EC53))
 """The increment of SplitMix64, and the factors of MurmurHash3's finalizer, as signed numbers."""
@@ -161,6 +162,16 @@ def write(file: int, offset: int, tensor: Tensor) -> None:
             dense = _get_buffer()[: dense.nbytes].copy_(dense)
         write_bytes(file, offset, view_memory(dense))
         offset += dense.nbytes
+
+
+def read_back(file: int, offset: int, tensor: Tensor) -> None:
+    """Reverses `write`."""
+    if _is_plain_on_host(tensor):
+        read_into(file, offset, tensor)
+        torch.autograd.graph.increment_version(tensor)
+        return
+    for piece, stored in read_pieces(file, offset, tensor):
+        piece.copy_(stored)
 
 
 def read_pieces(file: int, offset: int, tensor: Tensor) -> Iterator[tuple[Tensor, Tensor]]:
@@ -316,8 +327,19 @@ def _condense(tensor: Tensor) -> Tensor:
         return data
     aligned = data if data.storage_offset() % 8 == 0 else data.clone()
     table = aligned[:whole].view(torch.int64).view(-1, _COLUMNS)
-    sums = torch.cat([_sum_columns(table), table.sum(1)])
-    return torch.cat([sums.view(torch.uint8), data[whole:]])
+    return torch.cat([_sum_table(table).view(torch.uint8), data[whole:]])
+
+
+def _sum_table(table: Tensor) -> Tensor:
+    """Returns the sums of the columns, and then those of the rows. A CPU reads each block twice from its cache."""
+    if not table.is_cpu or len(table) <= _CACHED_ROWS:
+        return torch.cat([_sum_columns(table), table.sum(1)])
+    sums = table.new_zeros(_COLUMNS + len(table))
+    columns, rows = sums[:_COLUMNS], sums[_COLUMNS:]
+    for block, own_rows in zip(table.split(_CACHED_ROWS), rows.split(_CACHED_ROWS)):
+        torch.sum(block, 1, out=own_rows)
+        columns += block.sum(0)
+    return sums
 
 
 def _sum_columns(table: Tensor) -> Tensor:

@@ -416,9 +416,8 @@ class TensorCopy:
             self.tensor.data = self._memory
         if isinstance(self._values, Tensor):
             self.tensor.detach().copy_(self._values)
-            return
-        for piece, stored in tensors.read_pieces(*self._values, self.tensor):
-            piece.copy_(stored)
+        else:
+            tensors.read_back(*self._values, self.tensor)
 
 
 def find_view(tensor: Tensor) -> Hashable | None:

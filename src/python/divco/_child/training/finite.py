@@ -34,6 +34,13 @@ def read_grades(tensors: Mapping[str, Tensor]) -> dict[str, int]:
             groups.setdefault((tensor.device, tensor.dtype), []).append(name)
 
     grades: dict[str, int] = {}
-    for names in groups.values():
-        grades |= dict(zip(names, grade([tensors[name] for name in names]).tolist()))
+    for (device, _), names in groups.items():
+        # On a CPU, a sum is twice as fast as a maximum. It's only finite if all its terms are.
+        suspects = names if device.type != "cpu" else [name for name in names if not _has_finite_sum(tensors[name])]
+        if suspects:
+            grades |= dict(zip(suspects, grade([tensors[name] for name in suspects]).tolist()))
     return {name: grades[name] for name in tensors if grades.get(name, FINITE) != FINITE}
+
+
+def _has_finite_sum(tensor: Tensor) -> bool:
+    return math.isfinite(as_real(tensor.detach()).sum().item())
