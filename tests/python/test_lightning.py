@@ -7,6 +7,7 @@ import os
 import pathlib
 import runpy
 import warnings
+from unittest import mock
 
 import divco
 import pytest
@@ -21,6 +22,7 @@ from divco._client.modules import pack_step
 from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import FixedData
+from divco._lightning import logs
 from divco._lightning.fit import Fit
 from divco._lightning.step import Length, adapt
 from divco._state.found import StoredValues
@@ -248,6 +250,20 @@ class TestLikeTrainerFit:
         found, _ = run_shards(2, lambda seat: describe_trial(open_trial(Seeded, seat=seat).train(EPOCHS * BATCHES[2])))
         expected, _ = run_with_gloo(2, lambda: describe(*modules.fit(Seeded, None, {}, max_epochs=EPOCHS)))
         assert_equal(found["weights"], expected["weights"])
+
+    @pytest.mark.parametrize("case", ["gan", "accumulating", "hooks"])
+    def test_a_span_unpacks_the_logged_sums_once_and_trains_what_single_steps_do(self, modules, case):
+        steps = EPOCHS * BATCHES[1]
+        single = open_trial(*modules.CASES[case]).train(steps, audits=())
+        spanned = open_trial(*modules.CASES[case])
+        spans = 0
+        with stand_in.create_files(1) as [file], mock.patch.object(logs, "unpack", wraps=logs.unpack) as unpack:
+            while len(spanned.records) < steps:
+                spanned.records += spanned.run_span(steps, file)
+                spanned.step = len(spanned.records)
+                spans += 1
+        assert (spanned.records, spanned.hash()) == (single.records, single.hash())
+        assert unpack.call_count == 2 * spans < steps
 
     def test_steps_become_max_steps_and_may_end_within_an_epoch(self, modules):
         class FourBatches(modules.Points):

@@ -5,6 +5,7 @@ import cProfile
 import os
 import pathlib
 import pstats
+import sys
 import time
 from unittest import mock
 
@@ -13,12 +14,14 @@ import pytest
 import torch
 import workspace
 from divco._child.training.exchange.collectives import Collectives
+from divco._child.training.generators import Generators
 from divco._child.training.loop import gradient_mean
+from divco._core import audit_events
 from divco._core.errors import StepError
 from forked_shards import Shard, run_shards
 from stand_in import Trial, create_files, send
 from torch import distributed, nn
-from torch.utils.data import DataLoader
+from torch.utils.data import DataLoader, RandomSampler, WeightedRandomSampler
 
 WIDTH = 8
 
@@ -136,6 +139,34 @@ class TestCosts:
         alone = [count_python_calls(Trial(create_loop, arguments={"used": used})) for used in (1, 41)]
         sharded = [run_shards(2, lambda seat, used=used: count(seat, used))[0] for used in (1, 41)]
         assert (sharded[1] - sharded[0]) - (alone[1] - alone[0]) < 40
+
+    @pytest.mark.parametrize("is_weighted", [False, True])
+    @pytest.mark.parametrize("shards", [1, 2])
+    def test_pytorchs_samplers_need_the_generators_only_once_for_a_span(self, shards, is_weighted):
+        def create_sampled_loop():
+            model = nn.Linear(WIDTH, 1)
+            sampler = WeightedRandomSampler(torch.ones(48), 48) if is_weighted else RandomSampler(range(48))
+            return divco.Loop(lambda x: model(x).sum().backward(), DataLoader(torch.ones(48, WIDTH), sampler=sampler))
+
+        def count_reads(trial):
+            train_span(trial, 2)
+            with mock.patch.object(Generators, "read", autospec=True, side_effect=Generators.read) as read:
+                train_span(trial, 12)
+            return read.call_count
+
+        if shards == 1:
+            assert count_reads(Trial(create_sampled_loop)) == 1
+        else:
+            assert run_shards(shards, lambda seat: count_reads(Shard(seat, create_sampled_loop))) == [1] * shards
+
+    def test_all_listeners_share_one_audit_hook(self):
+        train_span(Trial(create_loop), 1)
+        events = []
+        with mock.patch.object(sys, "addaudithook") as add:
+            for _ in range(2):
+                audit_events.listen(["divco.test"], lambda _, arguments: events.append(arguments))
+        sys.audit("divco.test", 7)
+        assert (add.call_count, events) == (0, [(7,), (7,)])
 
     def test_a_rehearsal_leaves_the_batch_for_the_real_step(self):
         def create_spoiling_loop():

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import os
-import sys
 import time
 from collections.abc import Iterator
 from typing import Any
 
 from divco._bundle import digests
 from divco._bundle.sources import is_own
+from divco._core import audit_events
 
 _MOST_FILES = 256
 _WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT
@@ -29,7 +28,7 @@ class LateReads:
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
-        _install_audit_hook()
+        audit_events.listen(["open"], _forward)
         _watching.append(self)
         try:
             yield
@@ -58,12 +57,6 @@ class LateReads:
         return self._digests[path]
 
 
-@functools.cache
-def _install_audit_hook() -> None:
-    """Python can't remove such a hook, so a process gets only one."""
-
-    def forward(event: str, arguments: tuple[Any, ...]) -> None:
-        if _watching and event == "open":
-            _watching[-1].note(arguments[0], arguments[2])
-
-    sys.addaudithook(forward)
+def _forward(_: str, arguments: tuple[Any, ...]) -> None:
+    if _watching:
+        _watching[-1].note(arguments[0], arguments[2])

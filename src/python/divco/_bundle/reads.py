@@ -11,7 +11,6 @@ import io
 import os
 import pathlib
 import re
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -23,7 +22,7 @@ from divco._bundle import digests, environment
 from divco._bundle.late_reads import LateReads
 from divco._bundle.sources import Caller, find_caller
 from divco._bundle.stored_files import StoredFiles
-from divco._core import messages, torchrun
+from divco._core import audit_events, messages, torchrun
 from divco._core.errors import MissingError
 
 ABSENT = "absent"  # StepRead.Absent
@@ -148,7 +147,7 @@ class Reads:
     @contextlib.contextmanager
     def watch(self, is_data: bool = False) -> Iterator[None]:
         """Notes files and variables. With `is_data`, only the first small text files count: the others hold rows."""
-        _install_audit_hook()
+        audit_events.listen(["open", "os.rename", *_PROGRAM_EVENTS], _forward)
         self._is_data = is_data
         self._room = _MOST_DATA_FILES if is_data else _MOST_FILES
         with contextlib.ExitStack() as stack:
@@ -326,15 +325,9 @@ def _to_path(file: object) -> str:
     return path if path.isprintable() else ""
 
 
-@functools.cache
-def _install_audit_hook() -> None:
-    """Python can't remove such a hook, so a process gets only one."""
-
-    def forward(event: str, arguments: tuple[Any, ...]) -> None:
-        if _listeners and event in ("open", "os.rename", *_PROGRAM_EVENTS):
-            _listeners[-1](event, arguments)
-
-    sys.addaudithook(forward)
+def _forward(event: str, arguments: tuple[Any, ...]) -> None:
+    if _listeners:
+        _listeners[-1](event, arguments)
 
 
 def _notify(owner: object, name: str, note: Callable[..., None]) -> contextlib.AbstractContextManager[None]:

@@ -18,7 +18,12 @@ from typing import Any
 from divco._core.errors import StepError
 
 _LIBRARY_FOLDERS = {"site-packages", "dist-packages", ".cache"}
-_WATCHING_MODULES = ("divco._bundle.reads", "divco._bundle.command_line", "divco._child.files.opening")
+_WATCHING_MODULES = (
+    "divco._bundle.reads",
+    "divco._bundle.command_line",
+    "divco._child.files.opening",
+    "divco._core.audit_events",
+)
 _CACHE_VARIABLES = ("HF_HOME", "HF_MODULES_CACHE", "TORCH_HOME", "TORCHINDUCTOR_CACHE_DIR", "XDG_CACHE_HOME")
 
 

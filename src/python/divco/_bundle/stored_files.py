@@ -13,6 +13,8 @@ import tempfile
 from collections.abc import Callable
 from typing import Any
 
+from divco._core import audit_events
+
 _CHANGES = ("chmod", "remove", "truncate", "unlink", "utime")
 _MOVES = ("rename", "replace")
 _WRITING_FLAGS = os.O_WRONLY | os.O_RDWR | os.O_TRUNC
@@ -46,7 +48,7 @@ class StoredFiles:
         if _active is self:
             return
         _active = self
-        _install_audit_hook()
+        audit_events.listen(["open", "os.remove", "os.rename", "os.truncate"], _check)
         _wrap(builtins, "open", self._open)
         _wrap(io, "open", self._open)
         _wrap(os, "open", self._open_descriptor)
@@ -120,17 +122,13 @@ def _mention(file: str) -> None:
     print(f"divco: the sweep stores {file}, so your code changes only a temporary copy of it", file=sys.stderr)
 
 
-@functools.cache
-def _install_audit_hook() -> None:
-    def check(event: str, arguments: tuple[Any, ...]) -> None:
-        if _active is None:
-            return
-        if event == "os.rename":
-            _active.refuse(arguments[0])
-            _active.refuse(arguments[1])
-        elif event == "os.truncate" or (event == "open" and arguments[2] & _WRITING_FLAGS):
-            _active.refuse(arguments[0])
-        elif event == "os.remove" and arguments[1] == -1:  # otherwise, the name is relative to another folder
-            _active.refuse(arguments[0])
-
-    sys.addaudithook(check)
+def _check(event: str, arguments: tuple[Any, ...]) -> None:
+    if _active is None:
+        return
+    if event == "os.rename":
+        _active.refuse(arguments[0])
+        _active.refuse(arguments[1])
+    elif event == "os.truncate" or (event == "open" and arguments[2] & _WRITING_FLAGS):
+        _active.refuse(arguments[0])
+    elif event == "os.remove" and arguments[1] == -1:  # otherwise, the name is relative to another folder
+        _active.refuse(arguments[0])

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import sys
 import traceback
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TypeVar
 
 from divco._core import messages
@@ -140,14 +139,18 @@ def _is_temporary(error: BaseException | None) -> bool:
     return False
 
 
-@contextlib.contextmanager
-def noting_step(completed: int) -> Iterator[None]:
+class NotingStep:
     """Lets `find_step` name the step of a block's exception."""
-    try:
-        yield
-    except (Exception, SystemExit) as error:
-        vars(error).setdefault(_STEP, completed + 1)
-        raise
+
+    def __init__(self, completed: int):
+        self._completed = completed
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, (Exception, SystemExit)):
+            vars(error).setdefault(_STEP, self._completed + 1)
 
 
 def find_step(error: BaseException) -> int | None:

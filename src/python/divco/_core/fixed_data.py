@@ -4,6 +4,7 @@ import contextlib
 import inspect
 import weakref
 from collections.abc import Iterator
+from typing import Any
 
 from torch import Tensor
 from torch.utils.data import Dataset, Sampler
@@ -38,30 +39,31 @@ class FixedData:
         Args:
             code: The name of the user's code that the block runs.
         """
-        alive = [reference() for reference in self._parts]
-        parts = [part for part in [*alive, datamodule] if part is not None]
-        copies = [(dict(vars(part)), _count_writes(part)) for part in parts]
+        parts = [part for reference in self._parts if (part := reference()) is not None]
+        parts += [] if datamodule is None else [datamodule]
+        copies = [vars(part).copy() for part in parts]
+        writes = _count_writes(copies)
         yield
-        for part, (before, writes) in zip(parts, copies):
-            written = {name for name, _ in writes.items() - _count_writes(part).items()}
+        for part, before in zip(parts, copies):
             for name, value in vars(part).items():
-                if name != "training" and (name in written or _is_replaced(before.get(name), value)):
+                old = before.get(name)
+                if value is old and (id(value) not in writes or value._version == writes[id(value)]):
+                    continue
+                if name != "training" and (value is old or isinstance(old, Tensor) or _is_replaced(old, value)):
                     raise StepError(
                         f"{code} changes {type(part).__name__}.{name}, but divco has opened the loader already, and "
                         f"no checkpoint would hold that; set it in your setup, or {SET_EPOCH_ADVICE}"
                     )
 
 
-def _count_writes(part: object) -> dict[str, int]:
-    """Returns PyTorch's count of the writes to each tensor of an object, such as the weights of a sampler."""
-    attributes = vars(part).items()
-    return {name: one._version for name, one in attributes if isinstance(one, Tensor) and not one.is_inference()}
+def _count_writes(attributes: list[dict[str, Any]]) -> dict[int, int]:
+    """Returns PyTorch's count of the writes to each tensor, such as the weights of a sampler, by its id."""
+    values = [value for own in attributes for value in own.values() if issubclass(type(value), Tensor)]
+    return {id(tensor): tensor._version for tensor in values if not tensor.is_inference()}
 
 
 def _is_replaced(old: object, new: object) -> bool:
     """A hook may read an example. A Dataset may then open its file, and a transform may note its random choices."""
-    if old is new:
-        return False
     if old is None or isinstance(new, dict):
         return callable(new) or isinstance(new, _PLAIN)
     return old != new if isinstance(old, _PLAIN) and isinstance(new, _PLAIN) else old is not new

@@ -11,6 +11,8 @@ from unittest import mock
 import torch
 from torch.utils.data import dataloader
 
+from divco._core.replacing import Replacing
+
 _HOOK_KEY = -1
 _SECONDS_BETWEEN_REPORTS = 0.5
 
@@ -49,9 +51,9 @@ def reporting() -> Iterator[None]:
     with (
         # A registered hook would get a new key each time, and torch.compile would then compile the networks again.
         mock.patch.dict(torch.nn.modules.module._global_forward_pre_hooks, {_HOOK_KEY: report_if_due}),
-        mock.patch.object(dataloader._BaseDataLoaderIter, "__next__", report_and_read),
+        Replacing(dataloader._BaseDataLoaderIter, __next__=report_and_read),
         # PyTorch warns that such a hook also sees the wrapper of a compiled network. That's what this one needs.
-        mock.patch.object(torch.nn.modules.module, "_has_any_global_hook", return_value=False),
+        Replacing(torch.nn.modules.module, _has_any_global_hook=lambda: False),
     ):
         yield
 

@@ -7,12 +7,12 @@ import contextlib
 import dataclasses
 from collections.abc import Iterator, Mapping
 from typing import Any
-from unittest import mock
 
 import torch
 from torch import Tensor
 
 from divco._core.errors import StepError
+from divco._core.replacing import Replacing
 from divco._lightning.refusals import LOGGER_ADVICE
 
 Packed = tuple[dict[str, Any], ...]
@@ -23,12 +23,16 @@ _LOSS = "loss_training_step"
 _STATE = ("value", "cumulated_batch_size", "has_reset", "_computed", "_forward_cache", "_update_count")
 
 
-def pack(results: Any) -> Packed:
-    """Empties one of the Trainer's collections of results, and returns its content.
+def drop_reset(results: Any) -> None:
+    """Removes a tensor's sums after their reset. A torchmetrics object stays, because Lightning resets it again."""
+    for key in [key for key, result in results.items() if result.is_tensor and result.has_reset]:
+        del results[key]
 
-    A tensor's sums don't matter after their reset. A torchmetrics object stays, because Lightning resets it again.
-    """
-    kept = {key: result for key, result in results.items() if not (result.is_tensor and result.has_reset)}
+
+def pack(results: Any) -> Packed:
+    """Empties one of the Trainer's collections of results, and returns its content."""
+    drop_reset(results)
+    kept = dict(results)
     results.clear()
     return tuple(_pack_result(key, result) for key, result in kept.items())
 
@@ -71,9 +75,8 @@ def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
         logged.update(connector.metrics["log"])
 
     with (
-        mock.patch.object(trainer.strategy, "backward", note_loss),
-        mock.patch.object(connector, "log_metrics", note_metrics),
-        mock.patch.object(connector, "update_train_step_metrics", note_batch),
+        Replacing(trainer.strategy, backward=note_loss),
+        Replacing(connector, log_metrics=note_metrics, update_train_step_metrics=note_batch),
     ):
         yield curves
     if logger is not None:
@@ -87,7 +90,7 @@ def collecting_curves(trainer: Any, logger: Any) -> Iterator[dict[str, Any]]:
 def diverting(logger: Any) -> Iterator[dict[str, Any]]:
     """Yields a dictionary for all that a block gives to the logger itself, which then doesn't become a curve."""
     received: dict[str, Any] = {}
-    with contextlib.nullcontext() if logger is None else mock.patch.object(logger, "received", received):
+    with contextlib.nullcontext() if logger is None else Replacing(logger, received=received):
         yield received
 
 

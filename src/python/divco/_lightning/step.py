@@ -17,6 +17,7 @@ from torch.utils.data import DataLoader, IterableDataset
 from divco._core import progress
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE, FixedData
+from divco._core.replacing import Replacing
 from divco._lightning import averages, logs, refusals, shard_metrics, streams
 from divco._lightning.fit import Fit, find_package
 from divco._lightning.trainer import connect, create_trainer, verify_loops
@@ -68,6 +69,7 @@ class LightningStep(nn.Module):
         self._lightning = lightning
         self._length = length
         self._data = data or Data(None)
+        self._are_logs_unpacked = False
         self._has_data = False
         self._reads_stream = False
         self._logger = self.trainer.logger
@@ -162,6 +164,21 @@ class LightningStep(nn.Module):
                 "remove that, and use divco.run(early_terminate=)"
             )
         return curves
+
+    @contextlib.contextmanager
+    def unpacking_logs(self) -> Iterator[None]:
+        """Gives the Trainer the sums of `logged` for a block. That is slow, so one block may surround many steps."""
+        collections = (self.trainer.fit_loop.epoch_loop._results, self._validation_loop._results)
+        if self._are_logs_unpacked:
+            yield
+            for results in collections:
+                logs.drop_reset(results)
+            return
+        for packed, results in zip(self.logged, collections):
+            logs.unpack(self._lightning, packed, results, self.trainer)
+        with Replacing(self, _are_logs_unpacked=True):
+            yield
+        self.logged = (logs.pack(collections[0]), logs.pack(collections[1]))
 
     def take_validation(self) -> dict[str, Any] | None:
         """Returns the metrics of the latest step's validation, and forgets them. None if that step had none."""
@@ -357,7 +374,7 @@ class LightningStep(nn.Module):
                 "on_train_batch_start returns -1, or your code raises StopIteration, but divco can't skip the rest of "
                 "an epoch; return None, and give the DataLoader a shorter sampler"
             ) from error
-        with mock.patch.multiple(epoch_loop.val_loop, run=run_and_keep_metrics, on_run_end=end_with_fixed_data):
+        with Replacing(epoch_loop.val_loop, run=run_and_keep_metrics, on_run_end=end_with_fixed_data):
             epoch_loop.on_advance_end(fetcher)
         return swapped
 
@@ -376,13 +393,9 @@ class LightningStep(nn.Module):
         """Surrounds Lightning's loops. Afterwards, the Trainer has nothing that another process would lack."""
         trainer = self.trainer
         validation = self._validation_loop
-        collections = (trainer.fit_loop.epoch_loop._results, validation._results)
-        for packed, results in zip(self.logged, collections):
-            logs.unpack(self._lightning, packed, results, trainer)
-        with mock.patch.object(validation, "run", progress.reporting()(validation.run)):
+        with self.unpacking_logs(), Replacing(validation, run=progress.reporting()(validation.run)):
             yield
         refusals.check_limits(trainer, self._limits)
-        self.logged = (logs.pack(collections[0]), logs.pack(collections[1]))
         self.module._metric_attributes = None  # its keys are addresses
         trainer._last_val_time = 0.0
         if validation._data_fetcher is not None:

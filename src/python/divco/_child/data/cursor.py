@@ -69,12 +69,20 @@ class Cursor:
 
     @property
     def position(self) -> Position:
-        workers = self._passes.worker_states
-        position = dataclasses.replace(self._start, taken=self._taken, last_epoch=self._last_epoch, workers=workers)
-        if not self._is_running:
-            return position
-        iteration = self._passes.iteration
-        return dataclasses.replace(position, calls=iteration.calls, journal=iteration.journal)
+        start = self._start
+        running = self._passes.iteration if self._is_running else start
+        return Position(
+            epoch=start.epoch,
+            taken=self._taken,
+            last_epoch=self._last_epoch,
+            objects=start.objects,
+            order=start.order,
+            start=start.start,
+            calls=running.calls,
+            journal=running.journal,
+            workers=self._passes.worker_states,
+            kept=start.kept,
+        )
 
     @property
     def _is_running(self) -> bool:

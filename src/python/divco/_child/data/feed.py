@@ -21,6 +21,7 @@ from divco._child.data.position import Kept, Position, Progress
 from divco._child.data.source import Source
 from divco._child.training.generators import Generators, States
 from divco._core.progress import report as report_progress
+from divco._core.replacing import NOTHING, Replacing
 
 
 @dataclasses.dataclass
@@ -87,22 +88,12 @@ class Feed:
         if self._progress.position:
             self.source.set_workers(len(self._progress.position.workers))
 
-    @contextlib.contextmanager
-    def drawing(self) -> Iterator[None]:
+    def drawing(self) -> contextlib.AbstractContextManager[None]:
         """Surrounds the user's code. Whatever other code draws in between doesn't reach the training.
 
         That takes as long as a tiny step, so one block may surround those of many steps.
         """
-        if self._is_drawing:
-            yield
-            return
-        self.generators.write(self._progress.generators)
-        self._is_drawing = True
-        try:
-            yield
-        finally:
-            self._is_drawing = False
-        self._progress = dataclasses.replace(self._progress, generators=self.generators.read())
+        return NOTHING if self._is_drawing else self._lending_generators()
 
     def locate(self, step: int) -> Position:
         """Returns the position after so many steps, which the state has had."""
@@ -187,6 +178,13 @@ class Feed:
             self._cursor.close()
         self._cursor = self._cursor_position = self._next = self._end = None
 
+    @contextlib.contextmanager
+    def _lending_generators(self) -> Iterator[None]:
+        self.generators.write(self._progress.generators)
+        with Replacing(self, _is_drawing=True):
+            yield
+        self._progress = dataclasses.replace(self._progress, generators=self.generators.read())
+
     def _place_cursor(self, position: Position) -> None:
         if self._cursor_position is position:
             return
@@ -221,7 +219,7 @@ class Feed:
         self._move_to(move.after)
 
     def _move_to(self, position: Position | None) -> None:
-        self._progress = dataclasses.replace(self._progress, position=position)
+        self._progress = Progress(position, self._progress.generators, self._progress.validation_workers)
 
     def _count_to(self, step: int) -> Position:
         """Returns a position with the epoch and the number of batches that so many steps have reached."""

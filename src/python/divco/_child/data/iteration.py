@@ -13,6 +13,7 @@ from divco._child.data.position import Note
 from divco._child.process import user_warnings
 from divco._child.training.generators import Generators, States
 from divco._core import progress
+from divco._core.replacing import NOTHING
 
 _END = object()
 _CALLS_PER_REPORT = 32
@@ -25,7 +26,8 @@ class Iteration:
     Args:
         order: The states to draw from in place of the process's own, so that all shards get the same values.
         own: The numbers of this shard's values, as far as the pass has them.
-        is_private: True if the iterator is known to share no generator after its first call, so it needs no journal.
+        is_private: True if the iterator is known to share no generator after its first call. Later calls then need
+            neither a journal nor `order`.
 
     Attributes:
         calls: The number of calls of the iterator so far, also that which has found its end.
@@ -79,13 +81,19 @@ class Iteration:
         self._values.clear()
 
     def _advance(self) -> None:
-        with self._noting() if self.order is None else self._ordering():
+        with self._calling():
             value = next(self._iterator, _END)
         if value is _END:
             self._has_ended = True
         elif self.calls in self.own:
             self._values[self.calls] = value
         self.calls += 1
+
+    def _calling(self) -> contextlib.AbstractContextManager[None]:
+        """Reading and writing all generators takes as long as a tiny step."""
+        if self.order is None:
+            return NOTHING if self._is_private else self._noting()
+        return NOTHING if self._is_private and self.calls > 0 else self._ordering()
 
     @contextlib.contextmanager
     def _ordering(self) -> Iterator[None]:
@@ -99,9 +107,6 @@ class Iteration:
 
     @contextlib.contextmanager
     def _noting(self) -> Iterator[None]:
-        if self._is_private:
-            yield
-            return
         before = self._generators.read()
         yield
         for path, state in self._generators.read().items():

@@ -7,7 +7,14 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
-from torch.utils.data import BatchSampler, DistributedSampler, RandomSampler, SequentialSampler
+from torch.utils.data import (
+    BatchSampler,
+    DistributedSampler,
+    RandomSampler,
+    SequentialSampler,
+    SubsetRandomSampler,
+    WeightedRandomSampler,
+)
 
 from divco._child.data import epochs, persistent_workers
 from divco._child.data.examples import Reader, Task, Workers, is_lost_worker
@@ -199,11 +206,11 @@ def create_passes(source: Source, generators: Generators, shard: int = 0) -> Pas
 
 
 def _is_private(batches: object) -> bool:
-    """Returns True for PyTorch's usual samplers, which draw from a generator that only their iterator has."""
+    """Returns True for PyTorch's usual samplers, whose later calls only draw from a generator of their iterator."""
     sampler = batches.sampler if type(batches) is BatchSampler else batches
     if type(sampler) is RandomSampler:
         return sampler.generator is None
-    return type(sampler) in (DistributedSampler, SequentialSampler)
+    return type(sampler) in (DistributedSampler, SequentialSampler, SubsetRandomSampler, WeightedRandomSampler)
 
 
 def _copy_each(batches: Iterator[Any]) -> Iterator[Any]:

@@ -14,6 +14,7 @@ from divco._child.data import epochs, hugging_face, web_datasets
 from divco._child.data.position import Kept
 from divco._core import switches
 from divco._core.errors import MissingError, StepError
+from divco._core.replacing import NOTHING
 from divco._state import objects
 from divco.data import Data
 
@@ -120,11 +121,15 @@ class Source:
             self.loader.num_workers = count
             self.loader.prefetch_factor = 2 if count else None
 
-    @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
+    def running(self) -> contextlib.AbstractContextManager[None]:
         """Surrounds the code of the data."""
+        needs_host = self.is_bare and switches.has_other_default_device()
+        return self._adapting(needs_host) if needs_host or not self.is_indexed or self.is_only_rank else NOTHING
+
+    @contextlib.contextmanager
+    def _adapting(self, needs_host: bool) -> Iterator[None]:
         with contextlib.ExitStack() as stack:
-            if self.is_bare and switches.has_other_default_device():
+            if needs_host:
                 stack.enter_context(switches.default_to_host())
             if not self.is_indexed:
                 stack.enter_context(web_datasets.replacing_clocks())

@@ -17,6 +17,7 @@ from unittest import mock
 from divco._child.files import handles, journal, opening
 from divco._child.files.block import Block, is_spared, list_paths
 from divco._child.process import user_warnings
+from divco._core import audit_events
 
 _EVENTS = ("open", "os.link", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.symlink", "os.truncate")
 _CREATING = ("os.link", "os.mkdir", "os.symlink")
@@ -199,7 +200,7 @@ def _announcing(module: object, name: str, position: int) -> contextlib.Abstract
 
 def _note(event: str, arguments: tuple[Any, ...]) -> None:
     """Python also calls this while it shuts down, when all global variables are None."""
-    if not _EVENTS or event not in _EVENTS or _thread.is_busy or isinstance(arguments[0], int):
+    if not _EVENTS or _thread.is_busy or isinstance(arguments[0], int):
         return
     block = _thread.block
     is_change = event != "open" or arguments[2] & (os.O_CREAT | os.O_TRUNC)
@@ -230,6 +231,5 @@ def _leave_block() -> None:
 
 @functools.cache
 def _install_audit_hook() -> None:
-    """Python can't remove such a hook, so a process gets only one."""
-    sys.addaudithook(_note)
+    audit_events.listen(_EVENTS, _note)
     os.register_at_fork(after_in_child=_leave_block)

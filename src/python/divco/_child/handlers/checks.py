@@ -21,7 +21,7 @@ from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import Entry
 from divco._child.training.results import Record
 from divco._core import messages, tensors
-from divco._core.errors import LostStateError, StepError, noting_step, summarize
+from divco._core.errors import LostStateError, NotingStep, StepError, summarize
 from divco._state.live import whole_files
 from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import find_view
@@ -152,7 +152,7 @@ class Checks(messages.ChecksRole):
         if may_train:
             self.trainer.files.begin(step)
         self.trainer.training.peek(step)
-        with noting_step(step), collectives.connected():
+        with NotingStep(step), collectives.connected():
             difference = data_audit.find_difference(self.state.feed, step) or self._memos.find_difference(step)
         with collectives.rehearsing() as transcript:
             try:

@@ -33,7 +33,7 @@ class Trainer(messages.TrainingRole):
         self._has_unchecked_steps = True
         feed = self.training.feed
         waited = feed.wait_seconds
-        with feed.drawing():
+        with self.training.spanning():
             records = self._run_span(step, end, span_file)
         self._device.check()
         seconds = feed.wait_seconds - waited

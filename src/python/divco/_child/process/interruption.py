@@ -1,9 +1,10 @@
 """Lets the server end a hang without killing the child, which can then name the line: see ChildMonitor.cs."""
 
-import contextlib
 import faulthandler
 import signal
-from collections.abc import Iterator
+import sys
+
+from divco._core.replacing import Replacing
 
 _is_allowed = False
 
@@ -24,16 +25,9 @@ def listen() -> None:
     faulthandler.register(signal.SIGURG, chain=True)
 
 
-@contextlib.contextmanager
-def allowed() -> Iterator[None]:
+def allowed() -> Replacing:
     """Marks a block that may fail at any point. Elsewhere, an exception could leave the state half restored."""
-    global _is_allowed
-    was_allowed = _is_allowed
-    try:
-        _is_allowed = True
-        yield
-    finally:
-        _is_allowed = was_allowed
+    return Replacing(sys.modules[__name__], _is_allowed=True)
 
 
 def _interrupt(*_: object) -> None:

@@ -2,7 +2,7 @@
 
 import contextlib
 import dataclasses
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -25,8 +25,10 @@ from divco._child.training.optimizers import Optimizers
 from divco._child.training.results import Curves, Record, read_curves
 from divco._child.training.step import Step
 from divco._core import split
-from divco._core.errors import StepError, noting_step
+from divco._core.errors import NotingStep, StepError
 from divco._core.fixed_data import FixedData
+from divco._core.replacing import NOTHING
+from divco._lightning.step import LightningStep
 from divco._script.loop import Loop
 
 
@@ -74,6 +76,13 @@ class Runner:
         self._mean = GradientMean(weights, optimized, self.collectives, leftovers)
         self._broadcast = BufferBroadcast(self.step, buffers, self.collectives, leftovers)
 
+    @contextlib.contextmanager
+    def spanning(self) -> Iterator[None]:
+        """Surrounds several calls of `run`, to prepare them only once. Nothing may read the state meanwhile."""
+        module = self.step.module
+        with self.feed.drawing(), module.unpacking_logs() if isinstance(module, LightningStep) else NOTHING:
+            yield
+
     def run(self, step: int, is_checked: bool = False) -> Record:
         """Makes one turn of the script's `for`: reads a batch, trains on it, and validates if that's due.
 
@@ -81,13 +90,13 @@ class Runner:
             is_checked: True to refuse a body that changes the data. That takes a walk through them.
         """
         feed = self.feed
-        with noting_step(step), self.collectives.stepping(), interruption.allowed(), feed.drawing():
+        with NotingStep(step), self.collectives.stepping(), interruption.allowed(), feed.drawing():
             taken = feed.take(step)
             self.recent.note(step, taken)
             is_thorough = is_checked or taken.is_last_batch or taken.batch_idx == 0
             with (
                 self._refusing_changes(self.step.body, is_thorough),
-                feed.objects.refusing_changes(self.step.body) if is_checked else contextlib.nullcontext(),
+                feed.objects.refusing_changes(self.step.body) if is_checked else NOTHING,
             ):
                 record = self._train(step, taken, move_batch(taken.item.batch, self.device))
 
@@ -101,14 +110,14 @@ class Runner:
 
     def experiment(self, step: int, taken: Taken, batch: Any) -> Record:
         """Like `run`, but with the present random numbers, and with a batch on the device. The data don't move."""
-        with noting_step(step), self.collectives.stepping(), interruption.allowed():
+        with NotingStep(step), self.collectives.stepping(), interruption.allowed():
             record = self._train(step, taken, batch)
             self._validate(step, taken, record)
         return record
 
     def peek(self, step: int) -> Taken:
         """Reads the next batch for the rehearsals that follow. All shards must call it, outside a rehearsal."""
-        with noting_step(step), self.collectives.connected(), interruption.allowed():
+        with NotingStep(step), self.collectives.connected(), interruption.allowed():
             return self.feed.peek(step)
 
     def check(self) -> None:
@@ -124,18 +133,21 @@ class Runner:
         return steps.create_record(self._call_body(batch, self.positions.select(step, taken), steps))
 
     def _validate(self, step: int, taken: Taken, record: Record) -> None:
-        is_due = self._changes and self.validation.is_due(step + 1, taken)
-        with self.noting_reads(), self._refusing_changes("validate", True) if is_due else contextlib.nullcontext():
-            record.validation = self.validation.follow(step + 1, taken)
+        if self.validation.is_due(step + 1, taken):
+            with self.noting_reads(), self._refusing_changes("validate", True):
+                record.validation = self.validation.run(step + 1, taken.epoch)
+        else:
+            record.validation = self.validation.take_from_lightning()
         if record.validation is not None:
             self._broadcast.end_validation()
 
     def _refusing_changes(self, code: str, is_thorough: bool) -> contextlib.AbstractContextManager[None]:
-        return self._changes.refusing(code, is_thorough) if self._changes else contextlib.nullcontext()
+        return self._changes.refusing(code, is_thorough) if self._changes else NOTHING
 
     def _call_body(self, batch: Any, position: Mapping[str, int], on_step: OnStep) -> Curves:
+        is_split = bool(self.step.split)
         with (
-            self.step.split.settling(self.step.body),
+            self.step.split.settling(self.step.body) if is_split else NOTHING,
             self.noting_reads(),
             torch.enable_grad(),
             self._fixed_sampler.checking(self.step.body),
@@ -146,7 +158,7 @@ class Runner:
             result = getattr(self.step.module, self.step.body)(batch, **position)
         self.step.keep_assigned_buffers()
         self._broadcast.end_step()
-        result = _gather(result) if self.step.split else result
+        result = _gather(result) if is_split else result
         return read_curves(self.step.body, result)
 
 

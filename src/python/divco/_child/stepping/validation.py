@@ -3,7 +3,6 @@
 import contextlib
 from collections.abc import Iterator
 from typing import Any
-from unittest import mock
 
 import torch
 from torch.utils.data import DistributedSampler
@@ -17,6 +16,7 @@ from divco._child.stepping.positions import Positions
 from divco._child.training.step import Step
 from divco._child.training.validation_results import Results, read_results
 from divco._core import messages, progress
+from divco._core.replacing import Replacing
 from divco._lightning import averages
 from divco._lightning.step import LightningStep
 from divco._script.loop import Loop
@@ -81,14 +81,14 @@ class Validation:
         if isinstance(self._step.module, LightningStep):
             self._prepare_workers()
 
-    def follow(self, step: int, taken: Taken) -> dict[str, float] | None:
-        """Validates if that's due after `step` completed steps. Returns the metrics, or else None."""
+    def take_from_lightning(self) -> dict[str, float] | None:
+        """Returns the metrics if Lightning has validated in the latest step. Otherwise None."""
         module = self._step.module
-        if isinstance(module, LightningStep):
-            self._collect_workers()
-            logged = module.take_validation()
-            return None if logged is None else self._keep(self._read(logged))
-        return self.run(step, taken.epoch) if self.is_due(step, taken) else None
+        if not isinstance(module, LightningStep):
+            return None
+        self._collect_workers()
+        logged = module.take_validation()
+        return None if logged is None else self._keep(self._read(logged))
 
     def run(self, step: int, epoch: int) -> dict[str, float]:
         """Validates after `step` completed steps, the last of which was in `epoch`. Only shard 0 returns metrics."""
@@ -133,6 +133,7 @@ class Validation:
         ]
 
     def is_due(self, step: int, taken: Taken) -> bool:
+        """Returns True if a loop must `run` its validation after `step` completed steps."""
         module = self._step.module
         if not isinstance(module, Loop) or not validates(module):
             return False
@@ -148,7 +149,7 @@ class Validation:
         patches = contextlib.ExitStack()
         for part in vars(self._step.module).get(objects.LOADERS, []):
             if isinstance(part, DistributedSampler):
-                patches.enter_context(mock.patch.object(part, "epoch", epoch))
+                patches.enter_context(Replacing(part, epoch=epoch))
         return patches
 
     def _prepare_workers(self) -> None:

@@ -46,7 +46,6 @@ def download_records(records: list[Record]) -> list[Record]:
     return [Record(**numbers) for numbers in read_numbers([vars(record) for record in records])]
 
 
-@torch.no_grad()
 def read_curves(body: str, result: Any) -> Curves:
     """Reads the result of the function `body`. A single result is train_loss. Only numbers become curves."""
     named = result if isinstance(result, Mapping) else {"train_loss": result}
@@ -69,4 +68,5 @@ def _to_floats(values: Mapping[str, Tensor | float]) -> dict[str, float]:
 def _average(value: Tensor | numbers.Real) -> Tensor:
     if not isinstance(value, Tensor):
         return torch.tensor(float(value), dtype=torch.float32, device="cpu")
-    return value.mean() if value.dtype == torch.float64 else value.float().mean()
+    exact = value.detach() if value.dtype in (torch.float32, torch.float64) else value.detach().float()
+    return exact.mean() if exact.ndim else exact.clone()  # the loop may change its own tensor later

@@ -25,6 +25,7 @@ from torch.utils._python_dispatch import _disable_current_modes
 
 from divco._child.training.exchange.link import Link, locate_caller
 from divco._core import tensors
+from divco._core.replacing import NOTHING, Replacing
 
 Combine = Callable[[Tensor, Tensor], Tensor]
 
@@ -113,15 +114,9 @@ class Collectives:
         is_check = self._transcript or self._roll_call
         return self._is_connected and not is_check and bool(self.link and self.link.route)
 
-    @contextlib.contextmanager
-    def connected(self) -> Iterator[None]:
+    def connected(self) -> Replacing:
         """Marks a block that all shards run."""
-        was_connected = self._is_connected
-        self._is_connected = True
-        try:
-            yield
-        finally:
-            self._is_connected = was_connected
+        return Replacing(self, _is_connected=True)
 
     @contextlib.contextmanager
     def repeating_together(self) -> Iterator[RollCall]:
@@ -145,17 +140,11 @@ class Collectives:
         finally:
             self._transcript = None
 
-    @contextlib.contextmanager
-    def stepping(self) -> Iterator[None]:
+    def stepping(self) -> contextlib.AbstractContextManager[None]:
         """Marks one call of the loop's body."""
         if self._roll_call:
             self._roll_call.runs += 1
-        transcript = self._transcript or Transcript()
-        transcript.runs += 1
-        transcript.unread = iter(transcript.exchanged)
-        with self.connected() if transcript.runs == 1 else contextlib.nullcontext():
-            yield
-        transcript.is_complete = True
+        return self._transcribing(self._transcript) if self._transcript else self.connected()
 
     def count_calls(self) -> int:
         """Returns how often this shard has waited for the others in the server."""
@@ -166,17 +155,9 @@ class Collectives:
         if self.link and self.shards > 1:
             self.link.meet()
 
-    @contextlib.contextmanager
-    def agreed(self) -> Iterator[None]:
+    def agreed(self) -> contextlib.AbstractContextManager[None]:
         """Marks a block whose collectives follow from what the shards have just exchanged, so none can differ."""
-        if self.link is None:
-            yield
-            return
-        self.link.is_agreed = True
-        try:
-            yield
-        finally:
-            self.link.is_agreed = False
+        return Replacing(self.link, is_agreed=True) if self.link else NOTHING
 
     def start_sum(self, name: str, summed: list[Tensor]) -> Future[list[Tensor]]:
         """Starts to replace tensors with their sums. The caller's stream must wait for the result."""
@@ -244,6 +225,14 @@ class Collectives:
     @functools.cached_property
     def _stream(self) -> torch.cuda.Stream:
         return torch.cuda.Stream()
+
+    @contextlib.contextmanager
+    def _transcribing(self, transcript: Transcript) -> Iterator[None]:
+        transcript.runs += 1
+        transcript.unread = iter(transcript.exchanged)
+        with self.connected() if transcript.runs == 1 else NOTHING:
+            yield
+        transcript.is_complete = True
 
     def _meets_others(self, description: str) -> bool:
         """Returns True if the other shards take part in the next collective."""

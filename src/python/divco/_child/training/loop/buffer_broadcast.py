@@ -17,6 +17,7 @@ from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.step import CONSTANT, Buffer, Step
 from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling
+from divco._core.replacing import NOTHING
 from divco._script.variables import OWNER
 from divco._state.live.leftovers import Leftovers
 
@@ -46,23 +47,28 @@ class BufferBroadcast:
                 self._networks[network] = own
                 self._calls[network] = self._wrap(name, network)
 
-    @contextlib.contextmanager
-    def following_networks(self) -> Iterator[None]:
+    def following_networks(self) -> contextlib.AbstractContextManager[None]:
         """Surrounds the user's method."""
+        return self._replacing_calls() if self._calls else NOTHING
+
+    def end_step(self) -> None:
+        """Each shard takes part, whichever networks it has called. The others follow the last backward pass."""
+        if self._buffers:
+            self._broadcast("the broadcast of the buffers after the step", self._buffers, self._list_kept())
+
+    def end_validation(self) -> None:
+        """Repeats that broadcast, because a validation in train() changes the statistics of a batch norm."""
+        if self._buffers:
+            self._broadcast("the broadcast of the buffers after the validation", self._buffers, self._list_kept())
+
+    @contextlib.contextmanager
+    def _replacing_calls(self) -> Iterator[None]:
         self._is_due.clear()
         with contextlib.ExitStack() as stack:
             for network, call in self._calls.items():
                 stack.callback(_restore_call, network, vars(network).get(_CALL))
                 vars(network)[_CALL] = call
             yield
-
-    def end_step(self) -> None:
-        """Each shard takes part, whichever networks it has called. The others follow the last backward pass."""
-        self._broadcast("the broadcast of the buffers after the step", self._buffers, self._list_kept())
-
-    def end_validation(self) -> None:
-        """Repeats that broadcast, because a validation in train() changes the statistics of a batch norm."""
-        self._broadcast("the broadcast of the buffers after the validation", self._buffers, self._list_kept())
 
     def _list_kept(self) -> set[str]:
         """Returns the buffers that DDP wouldn't replace before the next pass."""
@@ -93,8 +99,6 @@ class BufferBroadcast:
 
     def _broadcast(self, name: str, buffers: list[Buffer], kept: set[str]) -> None:
         """All buffers travel as one vector of bytes. The widest types come first, so that each part is aligned."""
-        if not buffers:
-            return
         live = {buffer.name: buffer.read() for buffer in buffers}
         by_type: dict[torch.dtype, list[str]] = collections.defaultdict(list)
         for key, tensor in live.items():

@@ -20,6 +20,7 @@ from torch import Tensor
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.exchange.link import Link
 from divco._core import gradient_sync
+from divco._core.replacing import NOTHING, Replacing
 from divco._state.live.leftovers import Leftovers
 
 _NAME = "backward()"
@@ -174,31 +175,33 @@ class GradientMean:
         self._passes = 0
         self._sketch: object = None
 
-    @contextlib.contextmanager
-    def following_passes(self) -> Iterator[None]:
+    def following_passes(self) -> contextlib.AbstractContextManager[None]:
         """Every pass reaches the engine through this function, however the user's code has imported `backward`."""
         if not self._names:
-            yield
-            return
+            return NOTHING
         autograd: Any = torch.autograd
-        original = autograd._engine_run_backward
-
-        @torch._disable_dynamo
-        def run_engine(
-            roots: Any, gradients: Any, retains: Any, creates: Any, inputs: Any, *rest: Any, **options: Any
-        ) -> Any:
-            run = functools.partial(original, roots, gradients, retains, creates, inputs, *rest, **options)
-            is_reentrant = torch._C._current_graph_task_id() >= 0
-            if is_reentrant or not options.get("accumulate_grad"):
-                return run()
-            return self._run_pass(run, [] if inputs else roots)
-
         self._passes = 0
-        autograd._engine_run_backward = run_engine
-        try:
-            yield
-        finally:
-            autograd._engine_run_backward = original
+        return Replacing(
+            autograd, _engine_run_backward=functools.partial(self._run_engine, autograd._engine_run_backward)
+        )
+
+    @torch._disable_dynamo
+    def _run_engine(
+        self,
+        engine: Any,
+        roots: Any,
+        gradients: Any,
+        retains: Any,
+        creates: Any,
+        inputs: Any,
+        *rest: Any,
+        **options: Any,
+    ) -> Any:
+        run = functools.partial(engine, roots, gradients, retains, creates, inputs, *rest, **options)
+        is_reentrant = torch._C._current_graph_task_id() >= 0
+        if is_reentrant or not options.get("accumulate_grad"):
+            return run()
+        return self._run_pass(run, [] if inputs else roots)
 
     def _run_pass(self, run: Callable[[], None], roots: Iterable[object]) -> None:
         stamps = _Stamps(self._weights)

@@ -1,6 +1,6 @@
 """Measures the gradient at each step of a loop's optimizers. A GPU never waits for that."""
 
-import functools
+import math
 from collections.abc import Mapping, Sequence
 
 import torch
@@ -20,7 +20,7 @@ class MeasuredSteps:
     def __init__(self, weights: SplitWeights, collectives: Collectives):
         self._split = weights
         self._collectives = collectives
-        self._norms: dict[str, dict[str, Tensor]] = {}
+        self._norms: dict[str, dict[str, Tensor | float]] = {}
         """For each network, the latest norm of the part that each optimizer has."""
         self._rates: dict[str, Tensor | float] = {}
         self._scale: Tensor | None = None
@@ -42,7 +42,7 @@ class MeasuredSteps:
     def create_record(self, curves: Mapping[str, Tensor]) -> Record:
         return Record(
             curves=curves,
-            norms={name: functools.reduce(torch.hypot, parts.values()) for name, parts in self._norms.items()},
+            norms={name: _join(list(parts.values())) for name, parts in self._norms.items()},
             rates=self._rates,
             loss_scale=self._scale,
         )
@@ -66,24 +66,38 @@ class MeasuredSteps:
                 if weight.grad is not None:
                     copies = self._split.copies.get(self._split.get_name(weight), self._collectives.shards)
                     by_copies.setdefault(copies, []).append(split.get_part(weight.grad))
-            own = [_measure_norm(gradients).float().square() / copies for copies, gradients in by_copies.items()]
+            own = [_add_norms(_measure_each(part)).float().square() / copies for copies, part in by_copies.items()]
             squares.append(sum(own, torch.zeros((), dtype=torch.float32, device=part.weights[0].device)))
         total = torch.stack(squares)
         self._collectives.reduce(f"the step of the optimizer of {entry.name}", total, torch.add)
         return dict(zip(entry.parts, total.sqrt()))
 
 
-def _measure_networks(entry: Entry) -> dict[str, Tensor]:
+def _measure_networks(entry: Entry) -> dict[str, Tensor | float]:
     norms = {}
     for network, part in entry.parts.items():
         if gradients := [gradient for weight in part.weights if (gradient := weight.grad) is not None]:
-            norms[network] = _measure_norm(gradients)
+            each = _measure_each(gradients)
+            # On a CPU, reading the numbers costs less than two more operators.
+            norms[network] = (
+                math.sqrt(sum([norm * norm for norm in map(Tensor.item, each)])) if each[0].is_cpu else _add_norms(each)
+            )
     return norms
 
 
-@torch.no_grad()
-def _measure_norm(gradients: Sequence[Tensor]) -> Tensor:
-    dense = [gradient.coalesce().values() if gradient.is_sparse else gradient for gradient in gradients]
-    has_fp16 = any(gradient.dtype is torch.float16 for gradient in dense)
-    norms = torch._foreach_norm(dense, 2, dtype=torch.float32 if has_fp16 else None)
-    return torch.linalg.vector_norm(torch.stack(norms))
+def _measure_each(gradients: Sequence[Tensor]) -> Sequence[Tensor]:
+    with torch.no_grad():
+        dense = [gradient.coalesce().values() if gradient.is_sparse else gradient for gradient in gradients]
+        has_fp16 = torch.float16 in [gradient.dtype for gradient in dense]
+        norms: Sequence[Tensor] = torch._foreach_norm(dense, 2, dtype=torch.float32 if has_fp16 else None)
+    return norms
+
+
+def _add_norms(norms: Sequence[Tensor]) -> Tensor:
+    total: Tensor = torch.linalg.vector_norm(torch.stack(list(norms)))
+    return total
+
+
+def _join(norms: list[Tensor | float]) -> Tensor | float:
+    """Returns the norm of a network whose parts have their own optimizers."""
+    return norms[0] if len(norms) == 1 else sum(norm * norm for norm in norms) ** 0.5
