@@ -113,7 +113,7 @@ class TestProgram:
         faults = ["validate raise 99 30", "validate raise 99 20", "d raise 99 15", "after raise 99 15", "d raise 99 0"]
         whole, unmeasured, validating, early, after, first = self.train(*faults)
 
-        assert (unmeasured.weights_sha256, unmeasured.value) == (whole.weights_sha256, None)
+        assert (unmeasured.weights_sha256, unmeasured.best_step) == (whole.weights_sha256, 20)
         assert "error" not in unmeasured.metrics
         assert_mentions(unmeasured.reason, "step 30", "Stale file handle")
         for trial in (validating, early, after):

@@ -11,12 +11,7 @@ internal sealed class RunSteps(
     CancellationToken abort
 )
 {
-    private readonly ValidationChoice _validations = new(
-        run.KeepsBestBy,
-        run.Replica.Config.Spec.Checkpoint.KeepLast,
-        run.Replica.Config.Spec.Checkpoint.KeepBest,
-        run.LastStep
-    );
+    private readonly ValidationChoice _validations = new(run.Keeps, run.LastStep);
     private bool _isStopped;
     private int _reportedStep = run.Replica.Step;
 

@@ -1,4 +1,3 @@
-using DivCo.Api.V1;
 using DivCo.Collectives;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
@@ -121,8 +120,8 @@ public sealed record TrainingRun
     /// <summary>The metrics that the sweep ranks by. A loop fails if it lacks one after its first validation, or else at its first checkpoint. Must be the same on all ranks.</summary>
     public IReadOnlyList<string> Goals { get; init; } = [];
 
-    /// <summary>The metric by which the sweep keeps a trial's best checkpoints. Null to save every validation of a loop. Must be the same on all ranks.</summary>
-    public Metric? KeepsBestBy { get; init; }
+    /// <summary>Lets a loop leave out checkpoints that the sweep would delete. Null to save every validation. Must be the same on all ranks.</summary>
+    public KeepRule? Keeps { get; init; }
 
     /// <summary>The step after which the run ends, unless it's stopped before.</summary>
     public int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);

@@ -1,4 +1,3 @@
-using DivCo.Api.V1;
 using DivCo.Engine.Diagnosis;
 using DivCo.Sweeps.Settings;
 
@@ -11,9 +10,9 @@ namespace DivCo.Engine.Training;
 /// It only knows the validations of its own run. So a new run saves some more than it must, but never misses a best one, even if the code, the data
 /// or the goal have changed.
 /// </remarks>
-/// <param name="goal">See <see cref="TrainingRun.KeepsBestBy"/>.</param>
+/// <param name="keeps">See <see cref="TrainingRun.Keeps"/>.</param>
 /// <param name="lastStep">The step after which the run ends.</param>
-internal sealed class ValidationChoice(Metric? goal, int keepLast, int keepBest, int lastStep)
+internal sealed class ValidationChoice(KeepRule? keeps, int lastStep)
 {
     /// <summary>The best scores so far. A lower one is better.</summary>
     private List<double> _best = [];
@@ -22,21 +21,22 @@ internal sealed class ValidationChoice(Metric? goal, int keepLast, int keepBest,
     public bool Count(LatestValidation validation)
     {
         // A user who keeps more than the usual number wants the newest ones wherever the trial ends.
-        if (goal is null || keepLast > CheckpointSteps.UsualKeepLast)
+        if (keeps is null || keeps.Last > CheckpointSteps.UsualKeepLast)
         {
             return true;
         }
 
-        var value = validation.Metrics.GetValueOrDefault(goal.Name, double.NaN);
-        var isAmongBest = double.IsFinite(value) && Rank(goal.Direction == SweepSpecRules.Maximize ? -value : value);
-        var isAmongLast = validation.Step + ((long)keepLast * validation.Gap) > lastStep;
+        var value = validation.Metrics.GetValueOrDefault(keeps.Goal.Name, double.NaN);
+        var score = keeps.Goal.Direction == SweepSpecRules.Maximize ? -value : value;
+        var isAmongBest = double.IsFinite(score) && Rank(score, keeps.Best);
+        var isAmongLast = validation.Step + ((long)keeps.Last * validation.Gap) > lastStep;
         return isAmongBest || isAmongLast;
     }
 
     /// <summary>Adds a score, and returns true if it's among the best. Of equal ones, the later one wins, as in the sweep.</summary>
-    private bool Rank(double score)
+    private bool Rank(double score, int places)
     {
-        _best = [.. _best.Append(score).Order().Take(keepBest)];
+        _best = [.. _best.Append(score).Order().Take(places)];
         return _best.Contains(score);
     }
 }

@@ -18,7 +18,7 @@ public sealed class ValidationChoiceTests
     public void Only_the_best_so_far_are_saved(string direction, int keepBest, double[] values, int[] expected)
     {
         var goal = new Metric { Name = "error", Direction = direction };
-        Assert.Equal(expected, ListSaved(new(goal, keepLast: 2, keepBest, lastStep: 1000), values));
+        Assert.Equal(expected, ListSaved(new(goal, Last: 2, keepBest), values));
     }
 
     [Theory]
@@ -26,24 +26,27 @@ public sealed class ValidationChoiceTests
     [InlineData(2, 60, new[] { 10, 50, 60 })]
     [InlineData(2, 69, new[] { 10, 50, 60 })]
     public void The_last_ones_of_the_run_are_saved(int keepLast, int lastStep, int[] expected) =>
-        Assert.Equal(expected, ListSaved(new(_error, keepLast, keepBest: 1, lastStep), [1, 2, 3, 4, 5, 6]));
+        Assert.Equal(expected, ListSaved(new(_error, keepLast, Best: 1), [1, 2, 3, 4, 5, 6], lastStep));
 
     [Fact]
     public void All_are_saved_for_a_stopping_rule_and_for_a_user_who_keeps_more()
     {
-        Assert.Equal([10, 20, 30], ListSaved(new(goal: null, keepLast: 2, keepBest: 1, lastStep: 1000), [1, 2, 3]));
-        Assert.Equal([10, 20, 30], ListSaved(new(_error, keepLast: 3, keepBest: 1, lastStep: 1000), [1, 2, 3]));
+        Assert.Equal([10, 20, 30], ListSaved(keeps: null, [1, 2, 3]));
+        Assert.Equal([10, 20, 30], ListSaved(new(_error, Last: 3, Best: 1), [1, 2, 3]));
     }
 
     [Fact]
     public void A_goal_from_the_training_has_no_best_validation()
     {
         var goal = new Metric { Name = "recent_loss", Direction = "minimize" };
-        Assert.Empty(ListSaved(new(goal, keepLast: 2, keepBest: 1, lastStep: 1000), [3, 2, 1]));
+        Assert.Empty(ListSaved(new(goal, Last: 2, Best: 1), [3, 2, 1]));
     }
 
-    private static List<int> ListSaved(ValidationChoice choice, double[] values) =>
-        [.. values.Select(CreateValidation).Where(choice.Count).Select(validation => validation.Step)];
+    private static List<int> ListSaved(KeepRule? keeps, double[] values, int lastStep = 1000)
+    {
+        var choice = new ValidationChoice(keeps, lastStep);
+        return [.. values.Select(CreateValidation).Where(choice.Count).Select(validation => validation.Step)];
+    }
 
     private static LatestValidation CreateValidation(double value, int index) =>
         new(Step: 10 * (index + 1), Gap: 10, new Dictionary<string, double> { ["error"] = value });

@@ -7,7 +7,6 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Sweeps.Search;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 
@@ -174,7 +173,7 @@ internal abstract class DeviceTrial(
             Halt = Halt,
             Patience = Ticket.FindPatience(),
             Goals = Ticket.Goals,
-            KeepsBestBy = StoppingRules.ComparesTrials(Ticket.EarlyTerminate) ? null : Ticket.WatchedMetric,
+            Keeps = Ticket.FindKeepRule(),
 
             // The last checkpoint is at most one interval old, and rank 0 computes the shards of all ranks.
             RecomputationTime = Ticket.IsInSearch

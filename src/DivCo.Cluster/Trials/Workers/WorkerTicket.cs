@@ -2,7 +2,9 @@ using DivCo.Api.V1;
 using DivCo.Cluster.Devices;
 using DivCo.Cluster.Options;
 using DivCo.Engine.Diagnosis;
+using DivCo.Engine.Training;
 using DivCo.Formats;
+using DivCo.Sweeps.Search;
 
 namespace DivCo.Cluster.Trials;
 
@@ -68,6 +70,12 @@ public sealed record WorkerTicket(
 
     /// <inheritdoc cref="Patience.Create"/>
     internal Patience? FindPatience() => Patience.Create(EarlyTerminate, WatchedMetric);
+
+    /// <summary>Returns null if a stopping rule compares the trials. It reads each validation from its checkpoint, and may end the trial there.</summary>
+    internal KeepRule? FindKeepRule() =>
+        WatchedMetric is { } goal && Trial.Checkpoint is { } kept && !StoppingRules.ComparesTrials(EarlyTerminate)
+            ? new(goal, kept.KeepLast, kept.KeepBest)
+            : null;
 
     internal SweepClaim? GetClaim(ServerOptions options) =>
         options.GetClaim(Formats.TrialId.Parse(TrialId).Sweep, Identity);

@@ -46,7 +46,7 @@ class FixedData:
         yield
         for part, before in zip(parts, copies):
             for name, value in vars(part).items():
-                old = before.get(name)
+                old: Any = before.get(name)
                 if value is old and (id(value) not in writes or value._version == writes[id(value)]):
                     continue
                 if name != "training" and (value is old or isinstance(old, Tensor) or _is_replaced(old, value)):
