@@ -10,6 +10,7 @@ import time
 from unittest import mock
 
 import divco
+import markers
 import pytest
 import torch
 import workspace
@@ -256,8 +257,7 @@ def create_braked_loop(folder):
 
     def act(step, _):
         if step in BRAKED:
-            with open(f"{folder}/steps-{os.environ.get('RANK', 0)}", "a") as steps:
-                print(step, file=steps)
+            markers.append(f"{folder}/steps-{os.environ.get('RANK', 0)}", f"{step}\n")
             if os.path.exists(f"{folder}/brake"):
                 time.sleep(1)  # the server looks at a real clock
 
