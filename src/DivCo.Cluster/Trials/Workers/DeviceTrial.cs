@@ -158,6 +158,7 @@ internal abstract class DeviceTrial(
                     Warn(warning);
                 }
             },
+            WaitForReports = reports.WaitForLosses,
             StartMeasured = Ticket.Trial.HasOrigin ? reports.EnqueueStep : null,
             Skipped = report =>
             {
@@ -172,6 +173,7 @@ internal abstract class DeviceTrial(
             Halt = Halt,
             Patience = Ticket.FindPatience(),
             Goals = Ticket.Goals,
+            Keeps = Ticket.FindKeepRule(),
 
             // The last checkpoint is at most one interval old, and rank 0 computes the shards of all ranks.
             RecomputationTime = Ticket.IsInSearch
