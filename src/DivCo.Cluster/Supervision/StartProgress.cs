@@ -8,7 +8,8 @@ namespace DivCo.Cluster.Supervision;
 /// <remarks>
 /// While a library loads, the dynamic loader's lock blocks the first call of every native function, and so the console and the logger too.
 /// The first call of a managed method may block as well, because .NET may start a thread to optimize it later.
-/// That's why this class has its own thread, and makes each of its calls once beforehand.
+/// That's why this class has its own thread, and makes each of its calls once beforehand. It sleeps in libc, because .NET's waits choose their native
+/// functions by how long they have spun.
 /// </remarks>
 internal sealed class StartProgress : IDisposable
 {
@@ -17,16 +18,16 @@ internal sealed class StartProgress : IDisposable
 
     private const int StandardError = 2;
     private const int FirstReportSeconds = 5;
-    private static readonly TimeSpan _period = TimeSpan.FromSeconds(0.5);
+    private const uint PeriodMicroseconds = 500_000;
 
-    private readonly TaskCompletionSource _ended = new();
     private volatile Phase _phase;
+    private volatile bool _hasEnded;
 
     /// <inheritdoc cref="Begin" path="/param"/>
     public StartProgress(string activity)
     {
         _phase = new(activity);
-        _ = Task.WaitAny([_ended.Task], TimeSpan.FromMilliseconds(1));
+        _ = Sleep(microseconds: 0);
         _ = Write(StandardError, new Phase(activity).TakeLine(later: 2 * FirstReportSeconds)!, count: 0);
         new Thread(Watch) { Name = "start progress", IsBackground = true }.Start();
     }
@@ -45,20 +46,26 @@ internal sealed class StartProgress : IDisposable
         return result;
     }
 
-    public void Dispose() => _ended.TrySetResult();
+    public void Dispose() => _hasEnded = true;
 
     [DllImport("libc", EntryPoint = "write")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static extern nint Write(int file, byte[] bytes, nint count);
 
+    [DllImport("libc", EntryPoint = "usleep")]
+    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
+    private static extern int Sleep(uint microseconds);
+
     private void Watch()
     {
-        while (Task.WaitAny([_ended.Task], _period) < 0)
+        while (!_hasEnded)
         {
             if (_phase.TakeLine(later: 0) is { } line)
             {
                 _ = Write(StandardError, line, line.Length);
             }
+
+            _ = Sleep(PeriodMicroseconds);
         }
     }
 
