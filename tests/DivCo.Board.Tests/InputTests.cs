@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Microsoft.Playwright;
 using static Microsoft.Playwright.Assertions;
 
@@ -86,6 +87,6 @@ public sealed class InputTests(Chromium browser) : BoardInBrowser(browser)
         await keyboard.PressAsync("Escape");
         await page.Page.GetByLabel("Compare trial 7").PressAsync("Space");
         await keyboard.PressAsync("Enter");
-        await page.Page.WaitForURLAsync("**/compare?trials=fashion-tau/7");
+        await Expect(page.Page).ToHaveURLAsync(new Regex(@"/compare\?trials=fashion-tau/7$"));
     }
 }

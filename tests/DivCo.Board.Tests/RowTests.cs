@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using DivCo.Cluster.Results;
 using DivCo.Engine.Pictures;
 using DivCo.Formats;
@@ -5,6 +6,7 @@ using DivCo.Tasks.Pictures;
 using DivCo.Tasks.Sampling;
 using DivCo.Workers;
 using Microsoft.AspNetCore.Builder;
+using static Microsoft.Playwright.Assertions;
 
 namespace DivCo.Board.Tests;
 
@@ -60,7 +62,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         Assert.Empty(page.ConsoleMessages);
 
         await page.Page.Locator("#sample").ClickAsync();
-        await page.Page.WaitForURLAsync("**/sweeps/loop/0/samples/20?*");
+        await Expect(page.Page).ToHaveURLAsync(new Regex(@"/sweeps/loop/0/samples/20\?"));
         await page.Page.WaitForFunctionAsync("() => document.querySelector('.file')?.naturalWidth > 0");
     }
 
