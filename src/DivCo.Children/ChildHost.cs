@@ -1,5 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Platform;
+using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Children;
 
@@ -69,8 +70,8 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>True if the child only repeats what a trial has done, and so must leave the user's files as they are.</summary>
     public bool SparesFiles { get; init; }
 
-    /// <summary>The path of the file for <see cref="TrainingRole.CountSteps"/>. Null outside a trial's training.</summary>
-    public string? StepCounts { get; init; }
+    /// <summary>Opens the file for <see cref="TrainingRole.CountSteps"/>. Returns null outside a trial's training, or if it can't be written.</summary>
+    public Func<SafeFileHandle?> OpenStepCounts { get; init; } = () => null;
 
     public HostedShards Shards { get; init; }
 

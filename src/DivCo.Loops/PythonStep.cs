@@ -116,23 +116,10 @@ internal sealed class PythonStep : IDisposable
     /// <summary>Sends <see cref="TrainingRole.CountSteps"/>, if the host has such a file and can write to it.</summary>
     public void CountSteps()
     {
-        using var file = _host.StepCounts is { } path ? TryOpenForWriting(path) : null;
+        using var file = _host.OpenStepCounts();
         if (file is not null)
         {
             Group.CallEach(new TrainingRole.CountSteps(file));
-        }
-    }
-
-    private static SafeFileHandle? TryOpenForWriting(string path)
-    {
-        try
-        {
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            return File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null;
         }
     }
 

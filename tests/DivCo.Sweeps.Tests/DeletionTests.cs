@@ -86,7 +86,12 @@ public sealed class DeletionTests : IDisposable
             Create("s/trials/0/checkpoints/step-000010-e1/weights.safetensors"),
             Create("s/trials/0/checkpoints/step-000020-e1/manifest.json"),
         ];
-        string[] history = [Create("s/trials/0/metrics.jsonl"), Create("s/trials/1/samples/step-000010.png")];
+        string[] history =
+        [
+            Create("s/trials/0/metrics.jsonl"),
+            Create(new TrialFolders("s/trials/0").GetStepCounts("train.py")),
+            Create("s/trials/1/samples/step-000010.png"),
+        ];
         string[] gone = onlyCheckpoints ? checkpoints : [.. checkpoints, .. history];
         Array.ForEach(gone, file => File.WriteAllText(file, "12345"));
         Directory.CreateSymbolicLink(Path.Combine(_root, "s/trials/1/checkpoints"), Path.Combine(_root, "elsewhere"));

@@ -5,17 +5,40 @@ import gc
 import os
 import pathlib
 import shutil
+import subprocess
+import sys
 import tempfile
 
 import divco
 import pytest
 import torch
+import workspace
 from divco._child.files import journal
 from stand_in import Trial, send
 
 pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
 STEPS = 12
+
+WAITING_SCRIPT = """
+import time, divco, markers, torch
+
+def main():
+    model = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(x, step):
+        if step == 13 and markers.take("wait"):
+            time.sleep(600)
+        model(x).square().mean().backward()
+        optimizer.step()
+        with open("log", "a") as log:
+            log.write(f"{step} ")
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1))
+
+divco.run(main, steps=15, checkpoint={"every": 10}, devices="cpu:1", results="results")
+"""
 
 
 def log_and_rotate():
@@ -116,3 +139,16 @@ def test_the_repeated_steps_of_an_inexact_trial_write_again(start):
     start(log_and_rotate, is_exact=False).train(3)
     start(log_and_rotate, is_exact=False).train(4)
     assert read_tree()["output/log"] == "0 1 2 0 1 2 3 "
+
+
+@pytest.mark.long
+def test_a_script_that_is_killed_with_its_server_and_run_again_writes_each_line_once(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", os.path.dirname(__file__), prepend=os.pathsep)
+    pathlib.Path("train.py").write_text(WAITING_SCRIPT)
+    pathlib.Path("wait").touch()
+    with subprocess.Popen([sys.executable, "train.py"]):
+        workspace.wait_until("the step waits", lambda: not os.path.exists("wait"))
+        workspace.wait_until("all have ended", lambda: workspace.kill_marked(os.environ[workspace.MARK]) == 0)
+
+    subprocess.run([sys.executable, "train.py"], check=True, timeout=600)
+    assert pathlib.Path("log").read_text().split() == [str(step) for step in range(15)]

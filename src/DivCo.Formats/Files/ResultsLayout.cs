@@ -1,6 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
-
 namespace DivCo.Formats;
 
 /// <summary>
@@ -53,15 +50,6 @@ public sealed record ResultsLayout(string Root)
 
     /// <summary>Returns the file that says which records in Redis belong to these results. Several clusters can share the results.</summary>
     public string GetRedisNote(string cluster) => Path.Combine(Bookkeeping, $"redis-{cluster}.json");
-
-    /// <summary>Returns the file in which a loop's shards count their steps.</summary>
-    /// <param name="training">A text that names one training.</param>
-    public string GetStepCounts(string training) =>
-        Path.Combine(
-            Bookkeeping,
-            "step-counts",
-            Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(training)))
-        );
 
     /// <summary>Returns the file by which a joining server shows that it has these very results, and no copy.</summary>
     public string GetJoinNote(string name) => Path.Combine(Bookkeeping, $"join-{name}");

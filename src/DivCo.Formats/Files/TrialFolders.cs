@@ -1,3 +1,6 @@
+using System.Security.Cryptography;
+using System.Text;
+
 namespace DivCo.Formats;
 
 /// <summary>The part of the <see cref="ResultsLayout"/> that belongs to one trial.</summary>
@@ -38,6 +41,11 @@ public readonly record struct TrialFolders(string Root)
     public string GetPicture(int step) => Path.Combine(Samples, NamePicture(step));
 
     public string GetLog(string server) => Path.Combine(Logs, server + LogEnding);
+
+    /// <summary>Returns the file in which a loop's shards count their steps. Edited code counts anew, because it may write other files.</summary>
+    /// <param name="code">The name of the file with the loop's code.</param>
+    public string GetStepCounts(string code) =>
+        Path.Combine(Root, $"steps-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(code)))[..16]}");
 
     /// <summary>Checks the trial's folder before it's used, see <see cref="SweepFolder.CheckLinks"/>.</summary>
     /// <inheritdoc cref="SweepFolder.CheckLinks" path="/exception"/>

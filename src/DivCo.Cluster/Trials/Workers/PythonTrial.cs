@@ -7,6 +7,7 @@ using DivCo.Engine.Training;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
+using Microsoft.Win32.SafeHandles;
 
 namespace DivCo.Cluster.Trials;
 
@@ -121,7 +122,7 @@ internal sealed class PythonTrial(
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
-            StepCounts = FindStepCounts(config),
+            OpenStepCounts = () => TryOpenStepCounts(id, config),
         };
         var worker = new LoopWorker(id, Options.Layout.GetSweep(id.Sweep), Ticket.GetClaim(Options), Time, Log)
         {
@@ -143,11 +144,27 @@ internal sealed class PythonTrial(
         return loop.Replica;
     }
 
-    /// <summary>Returns a path that no other training or code has. Null for a sweep without an identity.</summary>
-    private string? FindStepCounts(TrainingConfig config) =>
-        Ticket.GetClaim(Options) is { } claim
-            ? Options.Layout.GetStepCounts($"{claim.Identity} {Ticket.TrialId} {Path.GetFileName(config.Step!.File)}")
-            : null;
+    /// <summary>The counts lie beside the checkpoints, so every run that continues from those finds them, and no new training does.</summary>
+    private SafeFileHandle? TryOpenStepCounts(TrialId id, TrainingConfig config)
+    {
+        SafeFileHandle? file = null;
+        try
+        {
+            var path = Options.Layout.GetTrial(id).GetStepCounts(Path.GetFileName(config.Step!.File));
+            Ticket.GetClaim(Options)?.Write(FolderBounds.Resolve(Options.Layout.GetSweep(id.Sweep).Root, path), Open);
+            return file;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+
+        void Open(string path)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
+            file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
+        }
+    }
 
     protected override DeviceExit TakeState(QuorumSource source, uint epoch, CancellationToken abort)
     {
