@@ -79,10 +79,10 @@ class Killed(Gan):
 
 
 class Hanging(Killed):
-    """Never returns from step 3, so it can't see that its socket has closed."""
+    """Never returns from step 1, so it can't see that its socket has closed. Its loaders run until the epoch ends."""
 
     def train_step(self, batch, step):
-        if step == 3:
+        if step == 1:
             claim("hangs")
             threading.Event().wait()
         return super().train_step(batch, step)

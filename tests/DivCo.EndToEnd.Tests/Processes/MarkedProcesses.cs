@@ -30,7 +30,7 @@ internal sealed class MarkedProcesses(string scenarioFolder)
                 ),
         ];
 
-    /// <summary>Returns the IDs of running processes with the name that top shows. Children and their loaders are called divco-child.</summary>
+    /// <summary>Returns the IDs of running processes with the name that top shows. Children are called divco-child.</summary>
     public IReadOnlyList<int> Named(string name) => [.. Ids().Where(id => Read(id, "comm").Contains($"{name}\n"))];
 
     /// <summary>Returns the IDs of running servers whose command line contains all the given arguments.</summary>

@@ -94,8 +94,9 @@ public sealed class StepKillTests
             """
         );
 
-    /// <summary>Returns the children and their loaders.</summary>
-    private static IReadOnlyList<int> ListChildren(Scenario scenario) => scenario.Processes.Named("divco-child");
+    /// <summary>Returns the children, and their loaders, which PyTorch names.</summary>
+    private static IReadOnlyList<int> ListChildren(Scenario scenario) =>
+        [.. scenario.Processes.Named("divco-child"), .. scenario.Processes.Named("pt_data_worker")];
 
     private static Task WaitForEndOfChildren(Scenario scenario) =>
         Deadline.Until(
