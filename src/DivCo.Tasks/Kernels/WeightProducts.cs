@@ -70,7 +70,7 @@ internal sealed unsafe class WeightProducts<T>
         {
             (1, _) => _matrices.Taps,
             (_, true) => workspace.Take(plan.Points, rows, columns),
-            _ => TakePieces(workspace),
+            _ => workspace.Take(team.Size * plan.Points, _pieceRows, PanelColumns),
         };
     }
 
@@ -92,12 +92,6 @@ internal sealed unsafe class WeightProducts<T>
                 _matrices.Write(_weights, slab);
             }
         }
-    }
-
-    private Planes TakePieces(Workspace workspace)
-    {
-        var plane = Workspace.Pad(_pieceRows * PanelColumns);
-        return new(workspace.Take(_team.Size * _plan.Points * plane), plane, PanelColumns);
     }
 
     /// <summary>Returns the size of the weights' matrices.</summary>
