@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics.X86;
 
 namespace DivCo.Tasks.Kernels;
 
@@ -21,6 +22,7 @@ internal sealed unsafe class WeightPoints(Planes matrices, Transform transform, 
         {
             var count = Math.Min(PassValues / width, rows.Count - done);
             var source = matrices.From(rows.Start + done, columns.Start);
+            Prefetch(source.From(2 * count, 0), count, width);
             for (var tap = 0; tap < taps; tap++)
             {
                 transform.Lift(source.Pick(tap, every: taps), buffer.Pick(tap, every: taps), count, width);
@@ -44,16 +46,34 @@ internal sealed unsafe class WeightPoints(Planes matrices, Transform transform, 
         for (var done = 0; done < rows.Count; done += PassValues / width)
         {
             var count = Math.Min(PassValues / width, rows.Count - done);
+            var target = matrices.From(rows.Start + done, columns.Start);
+            Prefetch(target.From(count, 0), count, width);
             for (var point = 0; point < side; point++)
             {
                 var source = points.Pick(point * side).From(done, 0);
                 transform.Lower(source, buffer.Pick(point * taps), count, width, adds: false);
             }
 
-            var target = matrices.From(rows.Start + done, columns.Start);
             for (var tap = 0; tap < taps; tap++)
             {
                 transform.Lower(buffer.Pick(tap, every: taps), target.Pick(tap, every: taps), count, width, adds);
+            }
+        }
+    }
+
+    /// <summary>Fetches the taps of a later pass, whose short rows the processor doesn't foresee.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private void Prefetch(Planes taps, int rows, int width)
+    {
+        var planes = transform.Pixels * transform.Pixels;
+        for (var plane = 0; plane < planes; plane++)
+        {
+            for (var row = 0; row < rows; row++)
+            {
+                for (var column = 0; column < width; column += Workspace.Line)
+                {
+                    Sse.Prefetch1(taps.Pick(plane).From(row, column).Start);
+                }
             }
         }
     }

@@ -18,8 +18,6 @@ internal readonly record struct PointBlock(Planes Images, Planes Maps, int Tiles
 internal sealed unsafe class WeightProducts<T>
     where T : unmanaged, ILanes<T>
 {
-    private const int PanelColumns = 64;
-
     private readonly ConvolutionPlan _plan;
     private readonly Operand _result;
     private readonly float* _weights;
@@ -27,6 +25,7 @@ internal sealed unsafe class WeightProducts<T>
     private readonly Part[] _slabs;
     private readonly WeightMatrices _matrices;
     private readonly int _pieceRows;
+    private readonly int _panelColumns;
 
     /// <summary>Null for the direct method.</summary>
     private readonly WeightPoints? _lifting;
@@ -52,13 +51,15 @@ internal sealed unsafe class WeightProducts<T>
         _weights = weights;
         _team = team;
 
-        // With many tiles, reading and writing their sums for each piece would cost more than a larger piece.
-        _pieceRows = tiles <= 32 ? 32 : 128;
+        // With many tiles, reading their points again for each piece would cost more than a larger piece. But each thread needs a panel.
+        var maps = Part.All(plan.Shape.Maps);
+        var hasManyTiles = tiles > 32;
+        _pieceRows = hasManyTiles ? 128 : 32;
+        _panelColumns = hasManyTiles && Measure(maps).Columns >= team.Size * 128 ? 128 : 64;
 
         var cachedMaps = ConvolutionPlan.CachedValues / (plan.Taps * plan.Taps * plan.Inputs);
-        var leastMaps = result == Operand.Maps ? team.Size * PanelColumns : _pieceRows;
+        var leastMaps = result == Operand.Maps ? team.Size * _panelColumns : _pieceRows;
         var slabMaps = Part.RoundUp(Math.Max(cachedMaps, leastMaps), Workspace.Line);
-        var maps = Part.All(plan.Shape.Maps);
         _slabs = hasOneBlock ? maps.Cut(slabMaps, Workspace.Line) : [maps];
 
         _matrices = new(plan, _slabs[0].Count, hasMapsAcross: result == Operand.Maps, team, workspace);
@@ -70,7 +71,7 @@ internal sealed unsafe class WeightProducts<T>
         {
             (1, _) => _matrices.Taps,
             (_, true) => workspace.Take(plan.Points, rows, columns),
-            _ => workspace.Take(team.Size * plan.Points, _pieceRows, PanelColumns),
+            _ => workspace.Take(team.Size * plan.Points, _pieceRows, _panelColumns),
         };
     }
 
@@ -106,7 +107,7 @@ internal sealed unsafe class WeightProducts<T>
         }
 
         var (rows, columns) = Measure(slab);
-        foreach (var panel in Part.All(columns).Cut(PanelColumns, Workspace.Line))
+        foreach (var panel in Part.All(columns).Cut(_panelColumns, Workspace.Line))
         {
             var points = _points.From(0, panel.Start);
             if (_result == Operand.Weights)
@@ -124,7 +125,7 @@ internal sealed unsafe class WeightProducts<T>
     private void RunPanels(PointBlock block, Part slab)
     {
         var (rows, columns) = Measure(slab);
-        var panels = Part.All(columns).Cut(PanelColumns, Workspace.Line);
+        var panels = Part.All(columns).Cut(_panelColumns, Workspace.Line);
         var repeatsLifting = _result != Operand.Weights && !_plan.KeepsWeights;
         var shares = repeatsLifting && panels.Length % _team.Size == 0 ? 1 : _team.Size;
         var continuesSums = _result == Operand.Images && slab.Start > 0;
