@@ -137,10 +137,13 @@ public sealed class AccessTests : IAsyncLifetime
         {
             Assert.Equal(HttpStatusCode.OK, await StatusWith(used));
             _time.Advance(TimeSpan.FromHours(23));
+            if (hour > 0)
+            {
+                Assert.Equal(HttpStatusCode.Unauthorized, await StatusWith(idle));
+            }
         }
 
         Assert.Equal(HttpStatusCode.Unauthorized, await StatusWith(used));
-        Assert.Equal(HttpStatusCode.Unauthorized, await StatusWith(idle));
     }
 
     [Fact]

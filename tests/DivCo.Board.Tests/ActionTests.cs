@@ -5,6 +5,7 @@ using Microsoft.Playwright;
 namespace DivCo.Board.Tests;
 
 /// <summary>Actions that each role may take on a page, and open pages whose server shuts down.</summary>
+[Trait("speed", "slow")]
 public sealed class ActionTests(Chromium browser) : IAsyncLifetime
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20); // shorter than 30 s, the time of a server that waits for open streams

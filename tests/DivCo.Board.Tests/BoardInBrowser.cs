@@ -14,6 +14,7 @@ namespace DivCo.Board.Tests;
 /// A cluster with three sweeps, one of them failed, and a board that shows this cluster. Each test gets its own cluster and board, so it doesn't see
 /// the changes of other tests. Only the browser is shared.
 /// </summary>
+[Trait("speed", "slow")]
 public abstract class BoardInBrowser(Chromium browser) : IAsyncLifetime
 {
     private WebApplication? _board;

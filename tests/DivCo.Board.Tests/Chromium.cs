@@ -4,23 +4,25 @@ using Microsoft.Playwright;
 
 namespace DivCo.Board.Tests;
 
-/// <summary>The system's Chromium in headless mode. All tests share one browser process, but each test has a separate profile.</summary>
-public sealed class Chromium : IAsyncLifetime
+/// <summary>
+/// The system's Chromium in headless mode. All tests share one browser process, but each test has a separate profile. The first page starts it,
+/// so the quick tests need no browser.
+/// </summary>
+public sealed class Chromium : IAsyncDisposable
 {
+    private readonly Lazy<Task<IBrowser>> _browser;
     private IPlaywright? _playwright;
-    private IBrowser? _browser;
 
-    public async ValueTask InitializeAsync()
-    {
-        Assertions.SetDefaultExpectTimeout(OpenPage.Timeout);
-        _playwright = await Playwright.CreateAsync();
-        _browser = await SystemChromium.Launch(_playwright);
-    }
+    public Chromium() => _browser = new(Launch);
 
     public async ValueTask DisposeAsync()
     {
-        await _browser!.DisposeAsync();
-        _playwright!.Dispose();
+        if (_browser is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
+        {
+            await (await _browser.Value).DisposeAsync();
+        }
+
+        _playwright?.Dispose();
     }
 
     /// <summary>Opens a page of a board in a new browser profile.</summary>
@@ -32,7 +34,8 @@ public sealed class Chromium : IAsyncLifetime
         bool hasTouch = false
     )
     {
-        var context = await _browser!.NewContextAsync(
+        var browser = await _browser.Value;
+        var context = await browser.NewContextAsync(
             new()
             {
                 ViewportSize = new() { Width = width, Height = 900 },
@@ -44,5 +47,12 @@ public sealed class Chromium : IAsyncLifetime
         var page = new OpenPage(context, await context.NewPageAsync());
         await page.Go($"{board}/{path}");
         return page;
+    }
+
+    private async Task<IBrowser> Launch()
+    {
+        Assertions.SetDefaultExpectTimeout(OpenPage.Timeout);
+        _playwright = await Playwright.CreateAsync();
+        return await SystemChromium.Launch(_playwright);
     }
 }

@@ -13,6 +13,7 @@ public sealed class CurveTests
         reports[1234].Metrics["max_step/loss_g"] = 123_457;
         reports[1235].Metrics["max/loss_g"] = double.NaN;
         reports[2000].Metrics["loss_g"] = -5;
+        reports[3000].Metrics["loss_g"] = 7;
 
         var (curves, _) = await TrialCurves.Collect(reports.ToAsyncEnumerable(), mostBuckets: 100);
 
@@ -20,6 +21,7 @@ public sealed class CurveTests
         Assert.InRange(curve.ListPoints().Count(), 50, 202);
         Assert.Equal(new(123_457, 10_000), Assert.Single(curve.ListPeaks(), point => point.Value > 2));
         Assert.Equal(new(200_100, -5), Assert.Single(curve.ListPoints(), point => point.Value < 1));
+        Assert.Equal(new(300_100, 7), Assert.Single(curve.ListPoints(), point => point.Value > 1));
         Assert.Equal(new(500_000, 1), curve.ListPoints().Last());
         Assert.All(curve.ListMeans(), point => Assert.Equal(1.5, point.Value));
     }

@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Builder;
 namespace DivCo.Board.Tests;
 
 /// <summary>The board with results copied from another machine, without a server or its records.</summary>
+[Trait("speed", "slow")]
 public sealed class FolderTests(Chromium browser) : IAsyncLifetime
 {
     private readonly TemporaryFolder _folder = new();

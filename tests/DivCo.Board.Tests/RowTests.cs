@@ -11,6 +11,7 @@ using static Microsoft.Playwright.Assertions;
 namespace DivCo.Board.Tests;
 
 /// <summary>Cards and enlarged rows, with pictures that the training's code has drawn. All trials have the same data.</summary>
+[Trait("speed", "slow")]
 public sealed class RowTests(Chromium browser) : IAsyncLifetime
 {
     /// <summary>Returns the grey level near the top left corner of each image that a selector finds.</summary>
