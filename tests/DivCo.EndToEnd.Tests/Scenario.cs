@@ -26,11 +26,14 @@ internal sealed class Scenario : IAsyncDisposable
 
     public Scenario() => _processes = new MarkedProcesses(Folder);
 
+    /// <summary>The scenario whose servers this one uses: see <see cref="SharedServers"/>. Null if it starts its own.</summary>
+    public Scenario? Host { get; init; }
+
     /// <summary>Folder for all files of the scenario. Commands run in this folder.</summary>
     public string Folder => _folder.Path;
 
     /// <summary>Data folder of all servers.</summary>
-    public string Data => Path.Combine(Folder, "data");
+    public string Data => Host?.Data ?? Path.Combine(Folder, "data");
 
     /// <summary>
     /// True if servers choose the folder of their records themselves, as with <c>divco serve</c>, instead of using <see cref="Data"/>.
@@ -38,7 +41,7 @@ internal sealed class Scenario : IAsyncDisposable
     public bool ServersFindRecords { get; init; }
 
     /// <summary>Results folder of all servers and commands.</summary>
-    public string Results => Path.Combine(Folder, "results");
+    public string Results => Host?.Results ?? Path.Combine(Folder, "results");
 
     /// <summary>Environment variables of all processes, in addition to those of the tests.</summary>
     public Dictionary<string, string> Environment { get; } = [];
@@ -50,7 +53,7 @@ internal sealed class Scenario : IAsyncDisposable
     public string[] ServerLauncher { get; set; } = [];
 
     /// <summary>Every server started so far, including killed ones.</summary>
-    public IReadOnlyList<Server> Servers => _servers;
+    public IReadOnlyList<Server> Servers => Host?.Servers ?? _servers;
 
     /// <summary>All processes of the scenario, including those started by its commands.</summary>
     public MarkedProcesses Processes => _processes;
@@ -137,7 +140,7 @@ internal sealed class Scenario : IAsyncDisposable
     )
     {
         var environment = new Dictionary<string, string>(Environment) { [_processes.Mark.Key] = _processes.Mark.Value };
-        if (_servers.FirstOrDefault(server => server.IsServing) is { } serving)
+        if (Servers.FirstOrDefault(server => server.IsServing) is { } serving)
         {
             environment["DIVCO_SERVER"] = serving.Address.ToString();
         }
@@ -170,7 +173,7 @@ internal sealed class Scenario : IAsyncDisposable
         await _processes.KillAllAndWait();
 
         // The test's result isn't known yet. xUnit shows this output only if the test fails.
-        foreach (var process in _started)
+        foreach (var process in _started.Concat(Host?._started ?? []))
         {
             var lastLines = string.Join('\n', process.Errors.Lines.TakeLast(ShownLines));
             TestContext.Current.TestOutputHelper?.WriteLine($"{process.Name} wrote to standard error:\n{lastLines}");

@@ -5,14 +5,13 @@ using DivCo.Api.V1;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests of commands that use a checkpoint. Users can give its folder, or the name of a trial in a cluster.</summary>
-public sealed class CheckpointUseTests
+public sealed class CheckpointUseTests(SharedServers shared) : IClassFixture<SharedServers>
 {
     [Fact]
     [Trait("speed", "long")]
     public async Task Images_and_weights_come_out_of_a_folder_and_out_of_a_cluster_alike()
     {
-        await using var scenario = new Scenario();
-        await scenario.Server("north");
+        await using var scenario = await shared.Join();
         var sweep = await scenario.Submit(Specs.Tiny(steps: 4, workers: 1, every: 2));
         await sweep.WaitForSuccess();
         var folder = Directory
@@ -136,8 +135,7 @@ public sealed class CheckpointUseTests
     [Trait("speed", "long")]
     public async Task A_checkpoint_that_is_deleted_during_its_download_arrives_completely()
     {
-        await using var scenario = new Scenario();
-        var server = await scenario.Server("north");
+        await using var scenario = await shared.Join();
         var sweep = await scenario.Submit(
             Specs
                 .Tiny(steps: 2000, workers: 1, every: 5)
@@ -146,7 +144,7 @@ public sealed class CheckpointUseTests
         );
         await sweep.WaitForCheckpoint(5);
         var cancel = TestContext.Current.CancellationToken;
-        using var download = new TransferService.TransferServiceClient(server.Calls).Download(
+        using var download = new TransferService.TransferServiceClient(scenario.Servers[0].Calls).Download(
             cancellationToken: cancel
         );
         await download.RequestStream.WriteAsync(new() { SweepId = sweep.Id, Folder = "trials/0/checkpoints" }, cancel);
@@ -175,6 +173,8 @@ public sealed class CheckpointUseTests
             await download.RequestStream.WriteAsync(new() { Offset = header.Size }, cancel);
         }
 
+        await sweep.Stop();
+
         // A checkpoint gets samples.json after its weights, so the download may begin without that file.
         Assert.Equal(
             ["manifest.json", "optimizer.safetensors", "trial.json", "weights.safetensors"],
@@ -189,8 +189,7 @@ public sealed class CheckpointUseTests
     [Trait("speed", "long")]
     public async Task Unusable_checkpoints_are_refused_in_one_line()
     {
-        await using var scenario = new Scenario();
-        await scenario.Server("north");
+        await using var scenario = await shared.Join();
         var sweep = await scenario.Submit(Specs.Tiny(steps: 2, workers: 1, every: 2));
         await sweep.WaitForSuccess();
         var folder = Directory

@@ -4,7 +4,7 @@ using DivCo.Formats;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Trials that evaluate their own checkpoints, with workers in several processes.</summary>
-public sealed class EvaluationTests
+public sealed class EvaluationTests(SharedServers shared) : IClassFixture<SharedServers>
 {
     [Fact]
     [Trait("speed", "long")]
@@ -43,8 +43,7 @@ public sealed class EvaluationTests
         string dataset
     )
     {
-        await using var scenario = new Scenario();
-        await scenario.Server("north", devices: 2);
+        await using var scenario = await shared.Join();
         var spec = Specs
             .Translation(task, dataset, steps: 2)
             .Replace("workers: [1, 2] ", "workers: 2")

@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Tests that the final weights don't depend on the number of workers and processes.</summary>
-public sealed partial class OneHashTests
+public sealed partial class OneHashTests(SharedServers shared) : IClassFixture<SharedServers>
 {
     [Fact]
     [Trait("speed", "long")]
@@ -70,12 +70,7 @@ public sealed partial class OneHashTests
     {
         // With three workers, some have an odd number of shards. Each server has
         // two devices, so five workers need three servers, and eight need four.
-        await using var scenario = new Scenario();
-        foreach (var name in new[] { "north", "east", "south", "west" })
-        {
-            await scenario.Server(name, devices: 2);
-        }
-
+        await using var scenario = await shared.Join(servers: 4);
         var hashes = new List<Hashes>();
         foreach (var workers in new[] { 1, 2, 3, 5, 8 })
         {
