@@ -235,8 +235,8 @@ class TestSearchedStep:
         assert not step.training
         assert not step.net.weight.is_inference()
 
-    def test_load_takes_an_earlier_checkpoint(self, trial):
-        assert trial.load(at_step=2).net.level == 0.25
+    def test_load_takes_any_checkpoint(self, trial):
+        assert [trial.load(at_step=step).net.level for step in (2, 4)] == [0.25, 0.5]
 
     def test_load_runs_a_strangers_code_only_with_trust(self, trial, monkeypatch):
         monkeypatch.setenv("DIVCO_TRUSTED_CODE", os.path.abspath("other-steps"))
@@ -269,7 +269,7 @@ class TestSearchedStep:
     def test_the_only_trained_network_gets_its_own_state(self, trial, wrap):
         network = Raised()
         divco.load_export("exported", wrap(network))
-        assert (network.gain, network.level) == (0.5, 0.5)
+        assert (network.gain, network.level) == (1 - trial.best_step / 8, trial.best_step / 8)
 
     @pytest.mark.parametrize(
         "change",
