@@ -17,6 +17,7 @@ public sealed class EnumSwitchTests
         .ToLookup(type => type.Name);
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Each_switch_over_one_of_our_enums_names_all_members()
     {
         var faults =
@@ -36,6 +37,7 @@ public sealed class EnumSwitchTests
         "_ = part switch { SamplePart.Unspecified or SamplePart.Thumbnail or SamplePart.Rows => 1 };",
         "discard"
     )]
+    [Trait("speed", "slow")]
     public void A_missing_arm_is_found(string code, string missing) =>
         Assert.Contains(missing, Assert.Single(FindFaults(code)), StringComparison.Ordinal);
 

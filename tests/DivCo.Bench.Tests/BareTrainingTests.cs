@@ -13,6 +13,7 @@ public sealed class BareTrainingTests
     [InlineData(4, 1, Norm.Batch)]
     [InlineData(1, 2, Norm.None)]
     [InlineData(2, 2, Norm.None)]
+    [Trait("speed", "slow")]
     public void The_bare_loop_gives_the_weights_of_the_training(int data, int negatives, Norm norm)
     {
         using var folder = new TrainingFolder();

@@ -136,6 +136,7 @@ public sealed class KnownLayoutTests : IDisposable
         "trans/#_1.png"
     )]
     [InlineData("Rain100L", "paired", "rainy/rain-00#.png+norain-00#.png", "", "rainregion-00#.png")]
+    [Trait("speed", "slow")]
     public async Task The_command_of_the_guide_finds_the_intended_examples(
         string name,
         string task,

@@ -192,6 +192,7 @@ public sealed class MalformedFileTests : IDisposable
     [InlineData("manifest.json")]
     [InlineData("trial.json")]
     [InlineData("weights.safetensors")]
+    [Trait("speed", "slow")]
     public async Task Checkpoint(string name)
     {
         var folder = new UntrainedCheckpoint { Metrics = { ["loss_g"] = 1 } }.Write(At("model"));
@@ -270,6 +271,7 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public Task Summary_of_a_sweep()
     {
         WriteSweep();
@@ -316,6 +318,7 @@ public sealed class MalformedFileTests : IDisposable
         "checkpoints/step-000002-e1/samples.json",
         """{"manifest_sha256":"HASH","metrics":{"diversity":1},"left_out":{"a":"b"}}"""
     )]
+    [Trait("speed", "slow")]
     public async Task File_of_a_trial(string command, string name, string text)
     {
         var valid = Encoding.UTF8.GetBytes(text.Replace("HASH", WriteSweep().ManifestSha256, StringComparison.Ordinal));

@@ -31,6 +31,7 @@ public sealed class OptionLimitTests : IDisposable
 
     [Theory]
     [MemberData(nameof(NumericOptions))]
+    [Trait("speed", "slow")]
     public async Task An_option_works_with_its_largest_value_and_refuses_a_larger_one(string name)
     {
         var (largest, use) = CaseOf(name);

@@ -38,6 +38,7 @@ public sealed class ProgramTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_client_needs_no_libtorch()
     {
         Photos.Write(Path.Combine(_folder, "photos"));

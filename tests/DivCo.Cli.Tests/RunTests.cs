@@ -380,6 +380,7 @@ public sealed class RunTests : IAsyncLifetime
 
     /// <summary>Kills a real divco process without a chance to clean up. Its servers must notice and exit.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public async Task Servers_exit_when_their_run_is_killed()
     {
         var divco = Path.Combine(RecipeTests.Repository(), "artifacts", "divco", "divco");

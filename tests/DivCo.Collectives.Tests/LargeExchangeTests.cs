@@ -107,6 +107,7 @@ public sealed class LargeExchangeTests : IAsyncLifetime
         Assert.All(Disturb(() => _wire.Connections[5].Cut()), error => Assert.IsType<PeerLostException>(error));
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Heartbeats_on_other_connections_do_not_hide_one_that_stalls()
     {
         _timeouts = ExchangeTimeouts.Default;

@@ -57,6 +57,7 @@ public sealed class ExactnessTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void The_state_is_the_same_if_some_steps_have_no_contrastive_term()
     {
         var config = TestTrials.Config(8, 1) with { Steps = 3, ContrastEvery = 12 };
@@ -68,6 +69,7 @@ public sealed class ExactnessTests
 
     /// <summary>A new objective gets this test without being listed anywhere.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public void Every_objective_changes_the_state_and_does_so_equally_on_any_number_of_workers()
     {
         foreach (var objective in Objectives.All)

@@ -26,6 +26,7 @@ public sealed class ImageShapeTests
     [InlineData("modulated", 37, 24)]
     [InlineData("BicycleGAN", 37, 24)]
     [InlineData("domains", 16, 28)]
+    [Trait("speed", "slow")]
     public void A_rectangle_gives_one_hash_for_one_and_three_workers(string trial, int height, int width)
     {
         var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 3);

@@ -49,6 +49,17 @@ def pytest_pycollect_makemodule(module_path, parent):
 
 
 @pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Applies the marker `variants`, before `-m` selects the tests."""
+    seen = set()
+    for item in items:
+        function = (item.parent.nodeid, item.originalname)
+        if function in seen and (marker := item.get_closest_marker("variants")):
+            item.add_marker(marker.args[0])
+        seen.add(function)
+
+
+@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
     for marker in item.iter_markers("needs"):
         require_packages(*marker.args)

@@ -256,6 +256,7 @@ def huge_tensors(monkeypatch):
 
 
 class TestWarnings:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         "case",
         [
@@ -335,6 +336,7 @@ class TestWarnings:
         with pytest.raises(StepError, match="the time.*self.get_extra_state"):
             train(Step)
 
+    @pytest.mark.slow
     def test_a_missing_logged_object_shows_its_error(self):
         class Step(Quiet):
             def note(self, x, step):

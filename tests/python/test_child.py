@@ -52,6 +52,7 @@ def assert_refused(kind, *words):
 
 @pytest.mark.parametrize("case", ordinary_steps.CASES)
 class TestOrdinaryCode:
+    @pytest.mark.variants("slow")
     def test_it_trains_as_a_plain_loop_also_across_a_checkpoint(self, case):
         warnings = assert_as_in_pytorch(case).probed["warnings"]
         assert len(warnings) == (case is ordinary_steps.ManyTypes)  # it trains weights of 16 bits
@@ -84,6 +85,7 @@ class TestHiddenState:
     def test_what_no_checkpoint_can_hold_is_refused_by_name(self, case):
         assert_refused(case, case.named)
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("case", hidden_steps.SAVED_CASES)
     def test_data_are_saved(self, case):
         assert_as_in_pytorch(case, steps=10)
@@ -164,6 +166,7 @@ class RoundingAtRandom(optim.Optimizer):
 
 
 class TestOptimizers:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         "kind", [optim.SGD, optim.RMSprop, optim.Adagrad, optim.Adafactor, optim.NAdam, optim.RAdam]
     )
@@ -186,6 +189,7 @@ class TestOptimizers:
 
         assert_as_in_pytorch(Step)
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         "create",
         [

@@ -206,6 +206,7 @@ class TestWithoutGpu:
             assert getenv(name.encode()) == b"leased"
             assert os.environ.get(name) != "0"
 
+    @pytest.mark.slow
     def test_our_own_tensors_name_their_device(self):
         """The user may have set a default device."""
         factories = {f"torch.{factory.__name__}" for factory in placement._FACTORIES}

@@ -56,6 +56,7 @@ def find_generator(loop):
 
 @pytest.mark.usefixtures("no_generators_of_libraries")
 class TestTraining:
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", NAMES)
     def test_it_trains_and_resumes_to_the_same_weights(self, name):
         whole = Trial(shrink(name))
@@ -68,6 +69,7 @@ class TestTraining:
         assert resumed.validate()[GOALS[name]] == whole.validate()[GOALS[name]]
         assert whole.read_pictures()
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", NAMES)
     def test_two_shards_keep_the_same_weights(self, name):
         main = shrink(name)
@@ -77,6 +79,7 @@ class TestTraining:
 
         assert_equal(*forked_shards.run_shards(2, train))
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", SEARCHES)
     def test_each_searched_value_changes_the_generator(self, name):
         def train(**arguments):

@@ -153,13 +153,13 @@ def look_into(loader):
 
 
 LOADERS = {
+    "lazy with workers": lambda: DataLoader(Noisy(), batch_sampler=Lazy(), num_workers=2, prefetch_factor=1),
     "plain": shuffled,
     "own generator": lambda: shuffled(generator=torch.Generator().manual_seed(1), drop_last=True),
     "workers": lambda: shuffled(num_workers=3),
     "persistent": lambda: shuffled(num_workers=2, persistent_workers=True),
     "weighted": lambda: DataLoader(Noisy(), 2, sampler=WeightedRandomSampler(torch.arange(11.0), 9)),
     "lazy": lambda: DataLoader(Noisy(), batch_sampler=Lazy()),
-    "lazy with workers": lambda: DataLoader(Noisy(), batch_sampler=Lazy(), num_workers=2, prefetch_factor=1),
     "buckets": lambda: DataLoader(Noisy(), batch_sampler=Buckets()),
     "buckets with workers": lambda: DataLoader(Noisy(), batch_sampler=Buckets(), num_workers=1),
     "whole batches": lambda: DataLoader(Noisy(5), batch_size=None, shuffle=True),
@@ -177,11 +177,13 @@ LOADERS = {
 
 
 class TestOneShard:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("name", LOADERS)
     def test_a_trial_equals_its_script_after_kills_inside_and_between_epochs(self, name):
         main = create_main(LOADERS[name])
         assert run_trial(main, 16, kills=[3, 6, 11])[0] == run_script(main, 16)
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("name", ["plain", "persistent", "lazy with workers", "wrapper"])
     def test_kills_leave_the_same_state(self, name):
         main = create_main(LOADERS[name])
@@ -320,6 +322,7 @@ class TestResuming:
                 resumed.train(step + 1)
             assert 4 <= os.path.getsize("reads") <= 4 * (1 + 2 * options.get("num_workers", 0))
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", ["plain", "workers", "lazy"])
     def test_a_checkpoint_without_a_place_goes_on_at_its_step_and_epoch(self, name):
         main = create_main(LOADERS[name])
@@ -485,6 +488,7 @@ class TestRefusals:
         wrapper.seen = []
         assert_mentions(refuse(lambda: wrapper, lambda _: wrapper.seen.append(1) or 0), "changes data.seen")
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         ("data", "words"),
         [

@@ -264,6 +264,7 @@ def assert_saved(create, is_exact):
 
 
 class TestData:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("is_exact", [False, True])
     @pytest.mark.parametrize(
         "create",

@@ -25,6 +25,7 @@ def lend_originals(trial):
 
 
 class TestLentCopy:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("kind", [Wide, ChangesFrozen, WithState, Gan, iteration_steps.Scaled])
     def test_audits_with_the_copy_of_another_worker_give_the_same_proofs_and_weights(self, kind):
         other = Trial(kind.main)

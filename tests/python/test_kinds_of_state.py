@@ -151,6 +151,7 @@ class LazyTotal(nn.Module):
 
 @pytest.mark.parametrize("kind", KINDS)
 class TestKinds:
+    @pytest.mark.variants("slow")
     def test_it_continues_as_in_a_plain_loop(self, kind):
         assert_as_in_pytorch(create_kind(*KINDS[kind]))
 

@@ -74,6 +74,7 @@ def assert_laws(create_trial, last):
 
 @pytest.mark.usefixtures("no_generators_of_libraries")
 class TestStandIn:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("case", [mark(case) for case in CASES])
     def test_every_loop_can_be_validated_and_continued(self, case):
         main = functools.partial(law_steps.main, case)

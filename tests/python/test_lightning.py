@@ -201,6 +201,7 @@ class TestFixedData:
 
 @with_lightning
 class TestLikeTrainerFit:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("case", CASES)
     def test_on_one_device_and_after_a_restart(self, modules, case):
         expected = describe(*modules.fit(*modules.CASES[case], max_epochs=EPOCHS))
@@ -334,6 +335,7 @@ class TestLikeTrainerFit:
 
 @with_lightning
 class TestClosingValidation:
+    @pytest.mark.slow
     @pytest.mark.parametrize("case", ["classifier", "ema", "hooks"])
     def test_it_is_that_of_trainer_validate_and_leaves_no_trace(self, modules, case):
         trial = open_trial(*modules.CASES[case]).train(7)

@@ -198,6 +198,7 @@ class TestSources:
     def test_any_number_of_loaders_reads_what_a_data_loader_reads(self, open_source):
         compare_with_data_loader(open_source(), counts=(4, 0))
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         "open_source", [open_deleted, open_gzip, open_tar, open_sqlite, lambda: open_plain("r+b", 0)]
     )
@@ -282,6 +283,7 @@ class TestProcesses:
         pathlib.Path("script.py").write_text(SCRIPT_WITH_POOLS)
         subprocess.run([sys.executable, "script.py"], check=True)
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         "create", [FORKING.Pool, ThreadPoolExecutor, lambda count: ProcessPoolExecutor(count, FORKING)]
     )

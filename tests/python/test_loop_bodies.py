@@ -39,6 +39,7 @@ def list_non_finite(trial):
     return send(trial.worker.state.inspect_state)["non_finite"]
 
 
+@pytest.mark.variants("slow")
 @pytest.mark.parametrize("kind", KINDS)
 def test_it_gives_the_bits_of_a_plain_loop_through_audits_validations_and_a_checkpoint(kind, monkeypatch):
     monkeypatch.setattr(kind, "validate_every", 3)

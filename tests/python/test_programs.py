@@ -1,6 +1,6 @@
 """Random scripts end with the weights and the metrics of plain PyTorch, or of DDP, whatever interrupts their trials.
 
-The quick tests have a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs, with those of the long tests.
+Each speed has a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs of all speeds together.
 """
 
 import os
@@ -10,7 +10,6 @@ import pytest
 from histories import Event
 from programs import Program, Variable
 
-QUICK_PROGRAMS = 16
 PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -22,7 +21,8 @@ def warmed_up(preserved_process, no_generators_of_libraries):
 
 
 def mark(seed):
-    return pytest.param(seed, marks=[] if seed < QUICK_PROGRAMS else [pytest.mark.long])
+    firsts = [(4, pytest.mark.slow), (16, pytest.mark.long), (48, pytest.mark.release)]
+    return pytest.param(seed, marks=[speed for first, speed in firsts if seed >= first])
 
 
 @pytest.mark.parametrize("seed", [mark(seed) for seed in range(PROGRAMS)])
@@ -44,6 +44,7 @@ def test_a_pass_of_another_optimizer_leaves_accumulated_gradients_alone():
     assert histories.find_failure(Program(shards=2, accumulation=2, extras=("multiplier",)), []) is None
 
 
+@pytest.mark.slow
 def test_lost_state_is_noticed_and_shrunk(monkeypatch):
     monkeypatch.setattr("divco._state.live.found_state.FoundState.install", lambda *_: None)
     rarely_read = Variable("variable", "int", reads="rarely")

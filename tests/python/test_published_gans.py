@@ -82,6 +82,7 @@ MAINS = {
 }
 
 
+@pytest.mark.variants("slow")
 @pytest.mark.parametrize("name", MAINS)
 def test_a_gan_that_resumes_from_a_checkpoint_gets_the_weights_of_its_plain_loop(name):
     main = MAINS[name]

@@ -27,6 +27,7 @@ from torch import distributed, nn
 
 AUDITS = [0, 1, 4]
 VARIANTS = [
+    steps.MeanTeacher,
     steps.Gan,
     steps.ForTorchrun,
     steps.Accumulates,
@@ -44,7 +45,6 @@ VARIANTS = [
     steps.OwnScale,
     steps.LocalSgd,
     steps.WrapsAndAveragesInFirst,
-    steps.MeanTeacher,
     steps.TeacherInDictionary,
 ]
 CODEBOOKS = [
@@ -88,6 +88,7 @@ def drop_statistics(state):
 
 
 class TestTwoShards:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("kind", VARIANTS)
     def test_they_have_the_bits_of_ddp_through_audits(self, kind):
         first, second = train(kind, 2, AUDITS)
@@ -248,6 +249,7 @@ STARTS = [start_group, start_once, start_unless_distributed, start_through_funct
 
 
 class TestDrift:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         ("kind", "words"),
         [
@@ -396,15 +398,16 @@ class TestTorchrun:
 
 
 class TestCheckpoints:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         ("kind", "shards"),
         [
+            (steps.SharesBuckets, 3),
             (steps.Gan, 2),
             (steps.ForTorchrun, 3),
             (steps.SyncsLater, 2),
             (steps.Scaled, 2),
             (steps.SharesBuckets, 2),
-            (steps.SharesBuckets, 3),
             (steps.OwnHead, 2),
             (steps.WrapsAndAveragesInFirst, 2),
             (steps.MeanTeacher, 2),
@@ -486,6 +489,7 @@ class TestSeeds:
 
 
 class TestSyncBatchNorm:
+    @pytest.mark.slow
     @pytest.mark.parametrize("shards", [2, 3])
     def test_it_sees_the_whole_batch(self, shards):
         torch.manual_seed(0)

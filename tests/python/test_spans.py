@@ -129,6 +129,7 @@ class TestLastingChanges:
 
 
 class TestCosts:
+    @pytest.mark.slow
     def test_unused_layers_add_no_calls_to_a_step(self):
         few, many = (count_python_calls(Trial(create_loop, arguments={"spare": spare})) for spare in (1, 200))
         assert many - few < 20
@@ -221,6 +222,7 @@ def overlapping():
 
 
 class TestPlansOfPasses:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("kind", ["same", "unused", "turns", "twice", "collective"])
     def test_a_plan_changes_no_bit_even_if_it_no_longer_fits(self, kind):
         def train(seat, overlaps):

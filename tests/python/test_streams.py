@@ -117,6 +117,7 @@ STREAMS = {
 
 
 class TestOrder:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("name", STREAMS)
     def test_a_trial_equals_its_script_after_kills(self, name):
         main = create_main(STREAMS[name])

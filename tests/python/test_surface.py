@@ -61,6 +61,7 @@ class TestSurface:
         source = (PACKAGE / "__init__.py").read_text()
         assert [name for name in modules if f"from divco import {name} as {name}" not in source] == []
 
+    @pytest.mark.slow
     def test_a_public_module_loads_on_its_first_use(self):
         code = "import divco; print(divco.losses.Contrastive.__name__, hasattr(divco, 'loss'))"
         assert subprocess.check_output([sys.executable, "-c", code], text=True).split() == ["Contrastive", "False"]

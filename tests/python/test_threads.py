@@ -46,6 +46,7 @@ def test_the_weights_are_those_of_a_loop_with_as_many_threads():
         assert has_weights(plain_loop.train(wide, 3), weights) == (threads == THREADS)
 
 
+@pytest.mark.slow
 def test_a_new_worker_continues_with_the_same_hash():
     alone = Trial(wide, threads=THREADS).train(1)
     continued = Trial(wide, threads=THREADS).load(alone.step, alone.save())

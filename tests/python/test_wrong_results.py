@@ -135,6 +135,7 @@ def observe(main, number=1):
 
 
 class TestData:
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize("case", DATA)
     def test_one_other_example_shows(self, case):
         first = observe(DATA[case])
@@ -343,6 +344,7 @@ class TestImportedModules:
         project.write("train.py", write_step(f"import settings\n{top}", construct))
         return project.open(project.pack())
 
+    @pytest.mark.variants("slow")
     @pytest.mark.parametrize(
         ("top", "name"),
         [

@@ -205,6 +205,7 @@ public sealed class ResultsReaderTests : IDisposable
     [InlineData("../.divco/records.json")]
     [InlineData("../.divco/run/a/lock")]
     [InlineData("../.divco/run/a/north.json")]
+    [Trait("speed", "slow")]
     public async Task A_pipe_in_the_results_blocks_no_command(string place)
     {
         Write("../.divco/run/a/note", """{"Pid": 1, "Host": "north", "Sweep": "photos-1"}""");

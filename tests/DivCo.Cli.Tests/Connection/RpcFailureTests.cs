@@ -8,6 +8,7 @@ public sealed class RpcFailureTests
 {
     /// <summary>The operating system accepts connections for a frozen server, but the server doesn't respond.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_frozen_server_is_reported_as_unreachable()
     {
         using var frozen = new TcpListener(IPAddress.Loopback, 0);

@@ -446,6 +446,7 @@ public sealed class SweepFileTests
 
     /// <summary>For any content, reading a file returns a spec or errors with positions. It never throws.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public void Mutated_files_never_crash_the_reader()
     {
         const string Alphabet = "{}[]:,-#&*!|>'\"%@`?~\n\t \0é0123456789.eE+aτ\U0001F600";

@@ -70,6 +70,7 @@ public sealed class SweepTextTests : IDisposable
     [InlineData("", 1, 900_000)]
     [InlineData("parameters:", 4000, 10)]
     [InlineData("parameters:", 1, 900_000)]
+    [Trait("speed", "slow")]
     public void A_file_of_another_kind_gets_a_short_answer(string group, int keys, int letters)
     {
         var entries = Enumerable.Range(0, keys).Select(key => $"\n    ? w{$"{key}".PadLeft(letters, 'w')}\n    : [1]");

@@ -25,6 +25,7 @@ public sealed class MovingFolderTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public Task Result_files_stay_in_their_sweep() => WriteWhileMoving(_ => WriteResultFiles(SweepFilesTests.Sweep()));
 
     [Fact]

@@ -19,6 +19,7 @@ public sealed class OtherToolsTests : IDisposable
     private readonly TemporaryFolder _folder = new();
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task Optuna_opens_the_journal_and_tells_which_parameter_matters()
     {
         await Write();

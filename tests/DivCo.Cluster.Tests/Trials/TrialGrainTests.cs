@@ -16,6 +16,7 @@ namespace DivCo.Cluster.Tests.Trials;
 public sealed class TrialGrainTests
 {
     [Fact]
+    [Trait("speed", "slow")]
     public async Task Losses_that_a_worker_tells_between_two_leases_are_kept()
     {
         using var folder = new TemporaryFolder();

@@ -93,6 +93,7 @@ public sealed class SearchedValuesTests
 
     /// <summary>For each accepted grid of two parameters, submits each of its trials again, as a sweep that searches nothing.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public void Every_trial_of_an_accepted_sweep_is_accepted_alone()
     {
         var accepted = (

@@ -8,6 +8,7 @@ public sealed class StoppingRuleTests
     [InlineData("ordinary", 19)]
     [InlineData("late", 16)]
     [InlineData("collapse", 19)]
+    [Trait("speed", "slow")]
     public void The_best_trial_survives_for_a_part_of_the_budget(string curves, int won)
     {
         var runs = Enumerable

@@ -22,6 +22,7 @@ public sealed class OutputGateTests
     private static CancellationToken Token => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_training_on_a_full_disk_blocks_and_continues_when_there_is_room()
     {
         using var undisturbed = new TrainingFolder();

@@ -83,6 +83,7 @@ public sealed class PairMetricsTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_trial_has_the_same_figures_on_any_number_of_workers()
     {
         var evaluation = new TrialEvaluation(

@@ -14,6 +14,7 @@ public sealed class BuiltInExperimentsTests(ITestOutputHelper output)
     [InlineData(true, Norm.Batch, 1, "variance of the layer generator.layer1.norm")]
     [InlineData(false, Norm.Batch, 2, "variance of the layer discriminator.layer2.norm")]
     [InlineData(false, Norm.None, 1, "gradient of discriminator.layer")]
+    [Trait("speed", "slow")]
     public void A_bad_row_is_named_with_its_step_and_the_layer(
         bool isInCondition,
         Norm norm,

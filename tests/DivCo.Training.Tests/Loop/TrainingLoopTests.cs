@@ -59,6 +59,7 @@ public sealed class TrainingLoopTests
     [Theory]
     [InlineData(1, 3)]
     [InlineData(4, 2)]
+    [Trait("speed", "slow")]
     public void Resumed_on_other_workers_it_ends_as_if_undisturbed(int before, int after)
     {
         var config = TestTrials.Config(4) with { Steps = 5, CheckpointEvery = 2 };

@@ -13,6 +13,7 @@ public sealed class RecomputationTests : IDisposable
     public RecomputationTests() => _trial.Run(OutlierImages.Config, workers: 2);
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_step_after_skipped_updates_has_the_hash_of_a_saved_one_from_the_start_and_from_a_checkpoint()
     {
         foreach (var (start, step) in new[] { (0, 4), (2, 6) })
@@ -29,6 +30,7 @@ public sealed class RecomputationTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_later_loss_that_differs_in_its_last_bit_makes_the_step_an_approximation()
     {
         var last = _trial.Reports[^1];

@@ -25,6 +25,7 @@ public sealed class OneDnnTests
     [InlineData(32, 2, 1)]
     [InlineData(2, 1, 0)]
     [InlineData(32, 1, 0)]
+    [Trait("speed", "slow")]
     public void Convolutions_are_those_of_a_plain_loop_for_any_number_of_channels(int images, int stride, int padding)
     {
         List<string> wrong = [];

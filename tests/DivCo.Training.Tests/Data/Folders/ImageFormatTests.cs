@@ -170,6 +170,7 @@ public sealed class ImageFormatTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Patches_of_label_maps_give_one_hash_for_one_and_three_workers()
     {
         for (var i = 0; i < 7; i++)

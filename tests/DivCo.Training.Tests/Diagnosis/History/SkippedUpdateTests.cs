@@ -9,6 +9,7 @@ namespace DivCo.Training.Tests.Diagnosis;
 public sealed class SkippedUpdateTests
 {
     [Fact]
+    [Trait("speed", "slow")]
     public void A_step_whose_updates_are_skipped_changes_no_bit_and_the_training_goes_on()
     {
         using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition: true) };
@@ -22,6 +23,7 @@ public sealed class SkippedUpdateTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Skips_leave_one_hash_for_any_workers_after_a_resume_and_after_a_transfer_within_a_step()
     {
         var config = OutlierImages.Config;

@@ -11,6 +11,7 @@ public sealed class RestingShardsTests
     [InlineData("class_conditional")]
     [InlineData("paired")]
     [InlineData("unpaired")]
+    [Trait("speed", "slow")]
     public void A_worker_that_has_only_such_shards_gets_the_same_weights(string task)
     {
         var (config, data) = task switch
