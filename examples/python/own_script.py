@@ -31,7 +31,7 @@ class Autoencoder(nn.Module):
 
     def forward(self, images):
         mean, log_variance = self.encoder(images).chunk(2, dim=1)
-        latents = mean + torch.randn_like(mean) * (log_variance / 2).exp()
+        latents = mean + torch.randn_like(mean) * (log_variance / 2).exp() if self.training else mean
         divergence = (mean.square() + log_variance.exp() - log_variance - 1).mean() / 2
         return self.decoder(latents).view_as(images), divergence
 
@@ -40,7 +40,7 @@ def main(lr=0.003, kl_weight=0.01):
     train_loader = DataLoader(draw_spots(1024), batch_size=32, shuffle=True)
     validation_loader = DataLoader(draw_spots(128), batch_size=64)
     model = Autoencoder()
-    ema = copy.deepcopy(model).requires_grad_(False)
+    ema = copy.deepcopy(model).requires_grad_(False).eval()
     optimizer = torch.optim.Adam(model.parameters(), lr)
     scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9)
     updates = 0

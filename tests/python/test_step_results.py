@@ -200,8 +200,10 @@ class TestCommands:
         assert step.G.level == 4
 
         torch.save(torch.randn(192, 192), "base.pt")
-        with pytest.warns(UserWarning, match="frozen.*base"):
+        with pytest.raises(RuntimeError, match="frozen.*base.*inexact=True"):
             divco.load_export("exported", G=Adapting("base.pt").G)
+        with pytest.warns(UserWarning, match="frozen.*base"):
+            divco.load_export("exported", G=Adapting("base.pt").G, inexact=True)
         with pytest.raises(RuntimeError, match="weight.*gain"):
             divco.load_export("exported", G=nn.Linear(1, 1))
 
