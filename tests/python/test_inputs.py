@@ -6,8 +6,9 @@ another result. With the id of the first sweep, the command must refuse. A damag
 
 `CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
 Every case meets `TestSubmit` and `TestSubmitAndSend`, which have a server. The others have three cases each, and
-SweepSourceTests tests what `divco.run` observes without a training. The namings take turns. All combinations would take
-hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
+SweepSourceTests tests what `divco.run` observes without a training. Only `TestSubmit` has all its cases in the long
+tests; the other classes leave all but their first to the release's. The namings take turns. All combinations would
+take hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
 """
 
 import dataclasses
@@ -427,6 +428,7 @@ class TestCompleteness:
         assert set(texts) == {case.field for case in CASES.values()} | OTHER_FIELDS.keys()
 
 
+@pytest.mark.variants("release")
 class TestRun(StartingPoints):
     cases = ("image", "image_of_a_domain", "step")
 
@@ -448,11 +450,13 @@ class TestSubmit(StartingPoints):
         return _program.call("watch", id, "--server", self.server)["id"]
 
 
+@pytest.mark.variants("release")
 class TestSubmitAndSend(TestSubmit):
     turn = 2
     server_fixture = "remote_server"
 
 
+@pytest.mark.variants("release")
 class TestPython(Inputs):
     turn = 3
     cases = ("class_of_an_image", "metric", "test_image")

@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Runs every part of tests/gpu on null GPUs, so that nobody spends the time of a real GPU on a fault of the script.</summary>
-[Trait("speed", "long")]
+[Trait("speed", "release")]
 public sealed class GpuScriptTests
 {
     [Theory]

@@ -57,6 +57,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     [Trait("speed", "long")]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("speed", "release")]
     public async Task One_hash_after_five_pauses_and_moves(bool hasStep)
     {
         await using var scenario = new Scenario();

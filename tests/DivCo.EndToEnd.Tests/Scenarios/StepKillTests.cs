@@ -12,6 +12,7 @@ public sealed class StepKillTests
 
     [Fact]
     [Trait("speed", "long")]
+    [Trait("speed", "release")]
     public Task Kills_leave_the_hash_unchanged_on_GPUs_too() => CompareWithOneWorker(onGpus: true);
 
     [Fact]
