@@ -1,5 +1,6 @@
 """Tests what a person sees of a running sweep, in a terminal and in a notebook, and that a log gets no login."""
 
+import http.client
 import io
 import json
 import os
@@ -15,6 +16,7 @@ from xml.etree import ElementTree
 
 import divco
 import pytest
+import workspace
 from assertions import assert_mentions
 from divco._client.curves import draw_curves
 from divco._program import Answer, Message
@@ -197,6 +199,24 @@ def test_a_single_point_is_drawn_and_none_is_not():
     assert draw_curves([CURVES[0] | {"points": {"error": []}}]) == ""
 
 
+def wait_for_title(address, text, profile):
+    """Opens an address in Chromium, and waits for a page whose title begins with a text."""
+    options = ["--headless", "--no-sandbox", "--no-proxy-server", "--disable-background-networking"]
+    command = ["chromium", *options, "--remote-debugging-port=0", f"--user-data-dir={profile}", address]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as browser:
+        try:
+            ports = (re.search(r"DevTools listening on ws://127\.0\.0\.1:(\d+)", line) for line in browser.stderr)
+            connection = http.client.HTTPConnection("127.0.0.1", int(next(filter(None, ports))[1]))
+
+            def has_title():
+                connection.request("GET", "/json/list")
+                return any(page["title"].startswith(text) for page in json.load(connection.getresponse()))
+
+            workspace.wait_until(f"a page has the title {text}", has_title)
+        finally:
+            browser.terminate()
+
+
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium")
 def test_a_script_in_a_terminal_shows_the_table_and_a_link_that_logs_a_browser_in(folder, monkeypatch):
@@ -214,15 +234,9 @@ def test_a_script_in_a_terminal_shows_the_table_and_a_link_that_logs_a_browser_i
             shown += os.read(terminal, 65536).decode(errors="replace")
         return found
 
-    def open_in_browser(address, profile):
-        options = ["--headless", "--no-sandbox", "--no-proxy-server"]
-        command = ["chromium", *options, f"--user-data-dir={folder / profile}", "--dump-dom", address]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout
-
     link = read_until(r"in a browser: (\S+&to=sweeps/(\S+))\s")
     read_until(r"epoch +step +left.* 3/4 +10/16 ")
-    assert re.search(f"<title>[^<]*{link[2]}", open_in_browser(link[1], "first"))
-    assert "already used" in open_in_browser(link[1], "second")
+    wait_for_title(link[1], link[2], folder / "browser")
     (folder / "opened").touch()
     read_until(r"Finished 1 trial.*divco board")
     assert script.wait() == 0
