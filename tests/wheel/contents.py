@@ -5,7 +5,7 @@ import os
 import sys
 import zipfile
 
-PYPI_LIMIT = 100e6
+PYPI_LIMIT = 100 * 2**20  # MAX_FILESIZE in PyPI's warehouse/constants.py
 
 wheel = zipfile.ZipFile(sys.argv[1])
 size = os.path.getsize(wheel.filename)
