@@ -383,6 +383,21 @@ class TestShards:
         assert select(shards[1], "epoch") == [0, 0, 0, 1, 1, 2, 2, 2]
         assert set(select(shards[0], "noise")).isdisjoint(select(shards[1], "noise"))
 
+    def test_a_step_is_the_last_of_an_epoch_whichever_shard_has_its_last_batch(self):
+        def main():
+            model = torch.nn.Linear(1, 1)
+            optimizer = torch.optim.SGD(model.parameters(), 0.01)
+
+            def train_step(batch, is_last_batch):
+                model(batch).sum().backward()
+                optimizer.step()
+                optimizer.zero_grad()
+                return {"is_last": float(is_last_batch)}
+
+            return divco.Loop(train_step, DataLoader(torch.ones(5, 1)))
+
+        assert [select(curves, "is_last") for curves in run_sharded(main, 2, 5)] == [[0, 0, 1, 0, 1]] * 2
+
     @pytest.mark.parametrize("workers", [0, 2])
     def test_its_shards_get_their_own_transforms_whatever_is_killed(self, workers):
         main = create_main(lambda: DataLoader(Subset(Noisy(), [0] * 7), num_workers=workers))
