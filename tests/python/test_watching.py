@@ -206,7 +206,8 @@ def wait_for_title(address, text, profile):
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as browser:
         try:
             ports = (re.search(r"DevTools listening on ws://127\.0\.0\.1:(\d+)", line) for line in browser.stderr)
-            connection = http.client.HTTPConnection("127.0.0.1", int(next(filter(None, ports))[1]))
+            port = int(next(filter(None, ports))[1])
+            connection = http.client.HTTPConnection("127.0.0.1", port, timeout=workspace.PATIENCE_SECONDS)
 
             def has_title():
                 connection.request("GET", "/json/list")
