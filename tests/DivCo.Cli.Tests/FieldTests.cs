@@ -128,6 +128,7 @@ public sealed class FieldTests
     [InlineData("    model: {width: 32}", "    model: {image_size: 640x360}")]
     [InlineData("    feature_norm: false", "    feature_norm: 1")]
     [InlineData("    optimizer: {lr: 1e-3}", "    optimizer: {lr: 0}")]
+    [Trait("speed", "slow")]
     public async Task The_schema_refuses_what_the_rules_refuse(string line, string bad)
     {
         var schema = JsonSchema.FromText((await Divco.RunAsync("schema")).Out);

@@ -53,6 +53,7 @@ public sealed class MalformedFileTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("speed", "slow")]
     public Task Sweep_file()
     {
         var valid =
@@ -68,6 +69,7 @@ public sealed class MalformedFileTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public Task Picture()
     {
         PictureRow[] rows = [new("row 0", [new("image", Draw: 0, 0, 0, 8, 8)])];
@@ -415,6 +417,7 @@ public sealed class MalformedFileTests : IDisposable
     [InlineData("ca.key")]
     [InlineData("silo.crt")]
     [InlineData("api.key")]
+    [Trait("speed", "slow")]
     public async Task Certificate(string name)
     {
         Assert.Null(await Run("certs", "--to", At("certs")));

@@ -25,6 +25,7 @@ public sealed class OtherVersionTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task The_list_does_not_advise_to_resume_it()
     {
         var sweep = Directory.CreateDirectory($"{_folder.Path}/old").FullName;

@@ -193,6 +193,7 @@ public sealed class RunTests : IAsyncLifetime
 
     /// <summary>Presses Ctrl-C at a real terminal while the table of the sweep is on the screen.</summary>
     [Fact]
+    [Trait("speed", "slow")]
     public async Task The_table_does_not_cut_off_messages_after_Ctrl_C()
     {
         var divco = Path.Combine(RecipeTests.Repository(), "artifacts", "divco", "divco");

@@ -38,6 +38,7 @@ public sealed class BitsTests
         );
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task Over_sockets()
     {
         var servers = await ExchangeServer.StartManyAsync(Sizes.Max());

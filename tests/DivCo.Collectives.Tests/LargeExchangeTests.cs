@@ -58,6 +58,7 @@ public sealed class LargeExchangeTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Sixteen_MiB_are_in_flight_and_finished_parts_are_final()
     {
         using var isFull = new ManualResetEventSlim();

@@ -82,6 +82,7 @@ public sealed class PeerLossTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_peer_that_computes_for_longer_than_the_timeout_is_not_lost()
     {
         var servers = await ExchangeServer.StartManyAsync(2);

@@ -47,6 +47,7 @@ public sealed class PlacementTests : IAsyncLifetime
     [InlineData("AAABC")]
     [InlineData("ABAB")]
     [InlineData("AABBA")]
+    [Trait("speed", "slow")]
     public void Any_placement_gives_the_bits_of_the_naive_tree(string placement)
     {
         // With few shards, some ranks or servers have none. A length of 5 is one chunk, and the other one has a chunk for each rank.

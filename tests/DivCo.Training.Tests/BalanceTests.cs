@@ -9,6 +9,7 @@ public sealed class BalanceTests
     private static readonly TrainingConfig _config = TestTrials.Config(2, 2) with { Steps = 2, Negatives = 2 };
 
     [Fact]
+    [Trait("speed", "slow")]
     public void The_state_is_the_same_for_any_number_of_workers()
     {
         var balanced = _config with { Dataset = _config.Dataset with { Balance = true } };

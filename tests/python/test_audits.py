@@ -65,6 +65,7 @@ def test_an_audit_adds_one_run_and_the_probe_may_be_the_first(case, capsys):
     assert capsys.readouterr().err == "001122344"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", [Gan, WithScratch, WithLog])
 def test_audits_change_no_bit_no_curve_and_no_print(case, capsys):
     audited, plain = (Trial(case.main).train(5, audits) for audits in (AUDITS, ()))
@@ -87,6 +88,7 @@ def test_a_logger_that_an_audited_step_creates_keeps_printing(capsys):
     assert capsys.readouterr().out == "012"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", [0, 8])
 @pytest.mark.parametrize("place", ["loss", "after"])
 def test_chance_in_a_single_audited_step_is_refused(step, place):
@@ -109,6 +111,7 @@ class RaisesLate(Gan):
         assert step < 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("case", "step", "error"),
     [(hidden_steps.LateObject, 16, StepError), (RaisesLate, 4, AssertionError)],

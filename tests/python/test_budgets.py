@@ -98,6 +98,7 @@ class TestOnCpu:
         expected = count_matrices(lambda: plain.train_step(batch))
         assert count_matrices(lambda: trial.train(2, audits=())) == expected > 0
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("shards", [1, 2])
     def test_more_buffers_need_no_more_operators(self, shards):
         def count_operators(seat, layers):

@@ -293,6 +293,7 @@ class TestWarnings:
         with pytest.raises(StepError, match="self.criterion.*L1Loss"):
             find_trainer(Trial(Step.main).load(5, whole.save())).criterion(torch.ones(1), torch.ones(1))
 
+    @pytest.mark.slow
     def test_logs_meters_and_loaders_with_workers_get_none(self):
         tqdm = pytest.importorskip("tqdm").tqdm
 

@@ -94,6 +94,7 @@ class TestTraining:
         for change in ({"lambda_contra": 0}, {"tau": 0.5}, {"radius": 1}):
             assert not torch.equal(train(**change), usual), change
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", NAMES)
     def test_all_tensors_are_created_on_the_device_of_the_batch(self, name):
         """Here, any other tensor lands on the device meta. Adam creates its counters in the first step."""

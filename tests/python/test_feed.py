@@ -309,6 +309,7 @@ class Counted(Dataset):
 
 
 class TestResuming:
+    @pytest.mark.slow
     @pytest.mark.parametrize("options", [{}, {"num_workers": 2, "persistent_workers": True}])
     def test_late_in_an_epoch_it_reads_no_more_than_early(self, options):
         main = create_main(lambda: DataLoader(Counted(), 4, shuffle=True, **options))
@@ -470,6 +471,7 @@ def refuse(create_data, show=shorten, steps=9, **settings):
 
 
 class TestRefusals:
+    @pytest.mark.slow
     @pytest.mark.parametrize("workers", [{}, {"num_workers": 1, "persistent_workers": True}])
     def test_only_a_cache_of_random_examples_is_refused(self, workers):
         main = create_main(lambda: DataLoader(Cached(caches_noise=False), 2, **workers))

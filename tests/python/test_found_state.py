@@ -370,6 +370,7 @@ class InSecondShard(WithAverage):
 
 
 class TestShards:
+    @pytest.mark.slow
     def test_each_shard_gets_its_own_back(self):
         def train_whole(seat):
             trial = Shard(seat, InSecondShard.main).train(3, AUDITS)

@@ -247,6 +247,7 @@ class WithHead(Base):
 
 
 class TestPerShard:
+    @pytest.mark.slow
     def test_each_shard_gets_its_own_network_back(self):
         assert_shards_continue(WithHead)
 

@@ -111,6 +111,7 @@ class TestContainers:
 
 
 class TestCopies:
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         "network",
         [

@@ -21,7 +21,7 @@ def warmed_up(preserved_process, no_generators_of_libraries):
 
 
 def mark(seed):
-    firsts = [(4, pytest.mark.slow), (16, pytest.mark.long), (48, pytest.mark.release)]
+    firsts = [(1, pytest.mark.slow), (16, pytest.mark.long), (48, pytest.mark.release)]
     return pytest.param(seed, marks=[speed for first, speed in firsts if seed >= first])
 
 
@@ -40,6 +40,7 @@ def test_a_random_program_equals_its_plain_script(seed, request):
         pytest.fail("\n\n".join(lines), pytrace=False)
 
 
+@pytest.mark.slow
 def test_a_pass_of_another_optimizer_leaves_accumulated_gradients_alone():
     assert histories.find_failure(Program(shards=2, accumulation=2, extras=("multiplier",)), []) is None
 

@@ -101,7 +101,7 @@ def test_a_file_that_stays_open_has_the_last_step(expected):
     assert (trial.step, read_tree()) == (STEPS, expected)
 
 
-@pytest.mark.variants("slow")
+@pytest.mark.slow
 @pytest.mark.parametrize("saved", [0, 3, 4, 9])
 def test_repeated_steps_neither_add_lines_nor_fail(expected, start, saved):
     first = start(log_and_rotate).train(saved)
@@ -117,6 +117,7 @@ def test_repeated_steps_neither_add_lines_nor_fail(expected, start, saved):
         os.remove("missing")
 
 
+@pytest.mark.slow
 def test_a_repeated_step_gets_the_errors_that_it_got_the_first_time(start):
     def main():
         loop = log_and_rotate()

@@ -97,6 +97,7 @@ def differentiate(function, x, penalizes):
 
 
 class TestOnCpu:
+    @pytest.mark.slow
     @pytest.mark.parametrize(("shape", "function"), list(list_cases(is_thorough=True)))
     def test_the_first_two_derivatives_are_those_of_pytorch(self, shape, function):
         penalizes = function.func is not warp  # PyTorch has no second derivative for it

@@ -359,6 +359,7 @@ class TestTorchrun:
         yield pack
         sys.modules.pop("launched", None)
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("shards", [1, 2])
     def test_the_import_sees_its_variables_and_may_create_the_group(self, shards, pack):
         source = pack("Launched.main")

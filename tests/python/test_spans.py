@@ -134,6 +134,7 @@ class TestCosts:
         few, many = (count_python_calls(Trial(create_loop, arguments={"spare": spare})) for spare in (1, 200))
         assert many - few < 20
 
+    @pytest.mark.slow
     def test_the_mean_of_the_shards_adds_no_calls_for_each_weight(self):
         def count(seat, used):
             return count_python_calls(Shard(seat, create_loop, arguments={"used": used}))
@@ -142,6 +143,7 @@ class TestCosts:
         sharded = [run_shards(2, lambda seat, used=used: count(seat, used))[0] for used in (1, 41)]
         assert (sharded[1] - sharded[0]) - (alone[1] - alone[0]) < 40
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("is_weighted", [False, True])
     @pytest.mark.parametrize("shards", [1, 2])
     def test_pytorchs_samplers_need_the_generators_only_once_for_a_span(self, shards, is_weighted):

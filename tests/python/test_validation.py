@@ -94,7 +94,7 @@ class TestShards:
     def imported_before_the_forks(self):
         import torch._dynamo  # noqa: F401 - every optimizer imports it
 
-    @pytest.mark.variants("slow")
+    @pytest.mark.slow
     @pytest.mark.parametrize("name", [mark(name) for name in CASES])
     def test_a_script_keeps_its_weights_and_its_metrics_through_audits_and_a_restart(self, name):
         main = functools.partial(validating_steps.main, name)

@@ -15,6 +15,7 @@ public sealed class FolderStoreProcessTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task Processes_and_threads_that_count_at_once_lose_nothing()
     {
         const int Processes = 3;
@@ -67,6 +68,7 @@ public sealed class FolderStoreProcessTests : IDisposable
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_writer_killed_at_any_moment_leaves_a_readable_record_and_loses_no_answered_write()
     {
         for (var round = 0; round < 12; round++)

@@ -13,6 +13,7 @@ public sealed class SweepReplayTests : IDisposable
     [Theory]
     [InlineData("auto", "asha")]
     [InlineData("random", null)]
+    [Trait("speed", "slow")]
     public async Task A_replay_reproduces_every_decision(string method, string? stopping)
     {
         var spec = Specs.Random(maxTrials: 12, maxConcurrent: 3);

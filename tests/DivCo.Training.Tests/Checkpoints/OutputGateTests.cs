@@ -61,6 +61,7 @@ public sealed class OutputGateTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public async Task A_blocked_training_can_be_cancelled_and_its_replica_holds_the_last_commit()
     {
         using var mount = new TemporaryFolder();

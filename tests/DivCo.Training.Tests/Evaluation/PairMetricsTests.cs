@@ -39,6 +39,7 @@ public sealed class PairMetricsTests : IDisposable
     public void Dispose() => _nets.Dispose();
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Errors_are_those_of_images_made_one_by_one_and_nothing_is_cached()
     {
         using var folder = new TrainingFolder { Data = _training };

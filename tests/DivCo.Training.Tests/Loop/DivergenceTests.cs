@@ -11,6 +11,7 @@ public sealed class DivergenceTests
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
+    [Trait("speed", "slow")]
     public void Too_many_skips_end_the_training_on_every_rank_at_the_same_step(int workers)
     {
         var config = TestTrials.Config(dataShards: 2) with { Steps = 20, ReportEvery = 6, CheckpointEvery = 12 };

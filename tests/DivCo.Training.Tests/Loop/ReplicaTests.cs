@@ -128,6 +128,7 @@ public sealed class ReplicaTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Torn_cut_longer_and_bit_flipped_states_are_refused_and_leave_no_trace()
     {
         using var folder = new TrainingFolder();

@@ -91,6 +91,7 @@ public sealed class TrainingLoopTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void A_requested_stop_ends_all_ranks_after_the_same_step_with_a_checkpoint_to_go_on_from()
     {
         var config = TestTrials.Config(4) with { Steps = 6, CheckpointEvery = 100 };

@@ -13,6 +13,7 @@ public sealed class RunningAverageTests
     };
 
     [Fact]
+    [Trait("speed", "slow")]
     public void It_averages_the_weights_after_each_step_and_does_not_change_the_training()
     {
         using var plain = new TrainingFolder();
@@ -48,6 +49,7 @@ public sealed class RunningAverageTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Its_bits_are_the_same_for_any_number_of_workers_and_after_a_resume()
     {
         using var alone = new TrainingFolder();

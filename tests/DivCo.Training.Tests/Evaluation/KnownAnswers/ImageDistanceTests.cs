@@ -61,6 +61,7 @@ public sealed class ImageDistanceTests
     [Theory]
     [InlineData(Photos.Classes)]
     [InlineData(Photos.Pairs)]
+    [Trait("speed", "slow")]
     public void Photos_without_their_colours(string task)
     {
         var photos = new Photos(task, 3, 32, count: 40);
@@ -89,6 +90,7 @@ public sealed class ImageDistanceTests
     [InlineData(Photos.Pairs, 2, 3, 70, 10)]
     [InlineData(Photos.Classes, 200, 8, 8, 10)]
     [InlineData(Photos.Domains, 3, 8, 8, 1)]
+    [Trait("speed", "slow")]
     public void Any_shape_has_a_distance_unless_a_pixel_is_NaN(
         string task,
         int channels,

@@ -47,6 +47,7 @@ public sealed class GradientTests
 
     [Theory]
     [MemberData(nameof(Grids))]
+    [Trait("speed", "slow")]
     public void Gradients_and_losses_are_those_of_the_whole_batch(int data, int negatives, Norm norm, string terms) =>
         Check(TestTrials.Config(data, negatives, norm).With(Terms.Named(terms)), float32);
 
@@ -78,6 +79,7 @@ public sealed class GradientTests
     [InlineData(4, 1, 3, nameof(Terms.DivCoWithExtraCode))]
     [InlineData(1, 1, 3, nameof(Terms.All))]
     [InlineData(2, 5, 4, nameof(Terms.DivCo))]
+    [Trait("speed", "slow")]
     public void Some_of_the_conditions_are_contrasted_and_count_for_all(
         int data,
         int negatives,
@@ -95,6 +97,7 @@ public sealed class GradientTests
     [Theory]
     [InlineData(Norm.None)]
     [InlineData(Norm.Instance)]
+    [Trait("speed", "slow")]
     public void The_grid_changes_nothing_but_rounding(Norm norm)
     {
         var whole = SumWithLibTorch(TestTrials.Config(1, 1, norm));
@@ -115,6 +118,7 @@ public sealed class GradientTests
     [InlineData(1, 5, Norm.None)]
     [InlineData(2, 5, Norm.None)]
     [InlineData(2, 2, Norm.Batch)]
+    [Trait("speed", "slow")]
     public void Every_placement_of_a_grid_gives_the_same_bits(int data, int negatives, Norm norm)
     {
         var config = TestTrials.Config(data, negatives, norm);

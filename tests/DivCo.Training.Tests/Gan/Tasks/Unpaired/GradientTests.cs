@@ -41,6 +41,7 @@ public sealed class GradientTests
     }
 
     [Fact]
+    [Trait("speed", "slow")]
     public void Gradients_are_right_with_all_terms_at_once() => Check(UnpairedTrials.Config(2, 2).With(Terms.All));
 
     [Theory]
