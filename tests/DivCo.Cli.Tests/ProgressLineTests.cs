@@ -114,6 +114,19 @@ public sealed class ProgressLineTests
         }
     }
 
+    [Theory]
+    [InlineData("", 1)]
+    [InlineData("trains on 1 device", 0)]
+    public void A_loss_before_the_command_is_named_only_while_the_trial_still_waits(string start, int warnings)
+    {
+        First.Start = start;
+        First.Incidents.Add(["a/cpu0 was lost", "b/cpu0 was lost"]);
+        First.IncidentCount = 2;
+        var named = Take().Where(line => line.Contains("was lost", StringComparison.Ordinal));
+        Assert.Equal(Enumerable.Repeat("photos/0 warning: b/cpu0 was lost", warnings), named);
+        Assert.Empty(Take());
+    }
+
     [Fact]
     public void A_search_shows_a_traceback_at_once_and_once()
     {

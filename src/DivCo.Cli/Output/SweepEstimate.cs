@@ -14,7 +14,7 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
     {
         var trials = sweep.Status.Trials;
         var planned = Math.Max(trials.Count, CountPlannedTrials(sweep.Spec));
-        if (sweep.HasEnded() || planned == 0)
+        if (sweep.Status.State == State.Succeeded || planned == 0)
         {
             return new(planned, 1, null);
         }
@@ -51,7 +51,7 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
         var halted = trials.Where(IsHalted).ToList();
         if (sweep.Spec?.EarlyTerminate is null || halted.Count == 0)
         {
-            return (trials.Sum(trial => trial.State.HasEnded() ? 1 : ShareDone(trial)), planned);
+            return (trials.Sum(trial => IsOver(trial, sweep) ? 1 : ShareDone(trial)), planned);
         }
 
         // With early stopping, few trials reach their last step. Expect the other trials to get as far as the average trial that has ended or
@@ -60,6 +60,10 @@ internal sealed record SweepEstimate(int Trials, double Share, TimeSpan? Left)
         var begun = trials.Sum(trial => IsHalted(trial) ? ShareDone(trial) : Math.Max(ShareDone(trial), usual));
         return (trials.Sum(ShareDone), begun + ((planned - trials.Count) * usual));
     }
+
+    /// <summary>The trials that stop with their sweep go on when it's resumed.</summary>
+    private static bool IsOver(Trial trial, Sweep sweep) =>
+        trial.State == State.Stopped ? sweep.Status.State == State.Running : trial.State.HasEnded();
 
     private static bool IsHalted(Trial trial) => trial.State.HasEnded() || trial.State == State.Paused;
 

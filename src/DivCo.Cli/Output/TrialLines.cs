@@ -54,14 +54,19 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
 
     private static bool IsLive(Trial trial) => trial.State is State.Queued or State.Running;
 
+    private static bool IsStarting(Trial trial) => IsLive(trial) && trial.Start == "";
+
     /// <summary>Returns false for a trial that had ended before the command began.</summary>
     private bool IsFollowed(Trial trial) => IsLive(trial) || IsLive(_previous);
 
-    /// <summary>Returns the new incidents. Those from before the command began would look like new ones.</summary>
+    /// <summary>
+    /// Returns the new incidents. Those from before the command began would look like new ones, so it only gets the last, if the trial still waits.
+    /// </summary>
     private IEnumerable<string> TakeIncidents(Trial trial)
     {
         var known = trial.Runs == _previous.Runs ? _previous.IncidentCount : 0;
-        var added = _previous.Id == "" ? 0 : trial.IncidentCount - known;
+        var earlier = IsStarting(trial) ? 1 : 0;
+        var added = _previous.Id == "" ? earlier : trial.IncidentCount - known;
         return trial.Incidents.TakeLast(added).Distinct().Select(incident => $"warning: {incident}");
     }
 
@@ -150,8 +155,7 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
     /// <summary>Returns the first report, the last one, and those that are due in between.</summary>
     private string? TakeProgress(Trial trial, SweepSpec? spec)
     {
-        var isStarting = IsLive(trial) && trial.Start == "";
-        if (trial.Step == 0 || trial.Step == _shownStep || isStarting || !IsFollowed(trial))
+        if (trial.Step == 0 || trial.Step == _shownStep || IsStarting(trial) || !IsFollowed(trial))
         {
             return null;
         }

@@ -192,6 +192,20 @@ public sealed class FittingTableTests
         Assert.Equal(new SweepEstimate(4, 1.5 / 4, TimeSpan.FromSeconds(250)), SweepEstimate.Create(sweep));
     }
 
+    [Theory]
+    [InlineData(State.Running, 1.0 / 2)]
+    [InlineData(State.Stopping, 0.3 / 2)]
+    [InlineData(State.Stopped, 0.3 / 2)]
+    [InlineData(State.Succeeded, 1)]
+    public void A_stopped_trial_counts_as_done_unless_it_stops_with_its_sweep(State state, double share)
+    {
+        var sweep = Sweep(trials: 1);
+        sweep.Spec.Limits = new Limits { MaxTrials = 2 };
+        sweep.Status.State = state;
+        sweep.Status.Trials[0].State = State.Stopped;
+        Assert.Equal(share, SweepEstimate.Create(sweep).Share, precision: 9);
+    }
+
     [Fact]
     public void With_early_stopping_the_remaining_time_is_estimated_from_the_steps_of_earlier_trials()
     {
