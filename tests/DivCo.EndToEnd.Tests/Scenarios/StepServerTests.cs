@@ -95,7 +95,7 @@ public sealed class StepServerTests
             options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. asUser]
         );
 
-        await Submit(scenario, "hostile", workers: 1, $"arguments: {{folder: {scenario.Folder}}}");
+        await Submit(scenario, "hostile", workers: 1, loaders: 1, $"arguments: {{folder: {scenario.Folder}}}");
         var log = Path.Combine(scenario.Results, "s/trials/0/logs/only.jsonl");
         string ReadLog() => File.Exists(log) ? File.ReadAllText(log) : "";
         await Deadline.Until(
@@ -182,14 +182,14 @@ public sealed class StepServerTests
         return server;
     }
 
-    private static Task<SweepDriver> Submit(Scenario scenario, string step, int workers, string more = "") =>
+    private static Task<SweepDriver> Submit(Scenario scenario, string step, int workers, int loaders = 0, string more = "") =>
         scenario.Submit(
             $$"""
             apiVersion: divco/v1
             kind: Sweep
             metadata: {name: own}
             spec:
-              resources: {workers: {{workers}}}
+              resources: {workers: {{workers}}, dataloader_workers: {{loaders}}}
               trial:
                 module: {{Installation.Repository}}/tests/python/server_steps.py:{{step}}
                 batch_size: 2
