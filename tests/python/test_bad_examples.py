@@ -67,9 +67,9 @@ class TestMending:
         assert trial["checkpoint"]["step"] == 15
 
         file.write_text(f"{content}.0")  # the same row from other bytes
-        sweep, shown = run(clips, **settings)
+        assert_mentions(refuse(divco.InputError, run, clips, **settings), saved.parts[1], "resume=True")
+        sweep, _ = run(clips, resume=True, **settings)
         assert saved.parts[1] == sweep.id
-        assert_mentions(shown, sweep.id, "compared")
         assert expected.best.weights_sha256 == sweep.best.weights_sha256
         assert sweep.id == run(clips, resume=True, **settings)[0].id
 
