@@ -7,7 +7,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class ClusterModeTests
 {
     [Fact]
-    [Trait("speed", "long")]
+    [Trait("speed", "release")]
     public async Task A_sweep_survives_the_restart_of_every_part_and_has_the_weights_of_an_undisturbed_run()
     {
         Redis.SkipIfMissing();

@@ -9,15 +9,16 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
 {
     private const int UpdatesBeforeFault = 7;
 
-    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 284 MiB, cuDNN switches engines first.</summary>
+    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 244 MiB, cuDNN switches engines first.</summary>
     [Fact]
+    [Trait("speed", "release")]
     public async Task A_trial_has_one_hash_for_any_memory_and_after_any_earlier_trial()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["NULLGPU_WORKSPACES"] = "1";
         var server = await scenario.Server("north", options: ["--devices", "cuda:0,1"]);
         List<Hashes> hashes = [await Train("80 GiB", workers: 1, runsShort: false)];
-        foreach (var mebibytes in (string[])["284", "244"])
+        foreach (var mebibytes in (string[])["244", "224"])
         {
             await server.Stop();
             scenario.Environment["NULLGPU_MIB"] = mebibytes;
@@ -55,6 +56,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task A_trial_that_never_fits_fails_with_advice_and_its_neighbour_loses_nothing()
     {
         await using var scenario = CreateScenario();
@@ -102,6 +104,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
+    [Trait("speed", "release")]
     public async Task A_job_continues_after_an_oom_in_any_of_its_tasks(int shortTask)
     {
         await using var scenario = CreateScenario();

@@ -24,7 +24,7 @@ public sealed class StartFromTests
         """;
 
     [Fact]
-    [Trait("speed", "long")]
+    [Trait("speed", "release")]
     public async Task A_user_adds_a_class_and_continues_with_one_hash_even_after_the_source_is_deleted()
     {
         await using var scenario = new Scenario();
@@ -84,7 +84,7 @@ public sealed class StartFromTests
     }
 
     [Fact]
-    [Trait("speed", "long")]
+    [Trait("speed", "release")]
     public async Task Trials_that_were_deleted_without_a_server_stay_deleted_even_if_the_records_are_lost()
     {
         await using var scenario = new Scenario();

@@ -18,6 +18,7 @@ public sealed class StepServerTests
     ];
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task Each_server_says_once_what_it_lacks_and_the_trial_moves_to_one_that_has_it()
     {
         await using var scenario = CreateScenario();
@@ -50,6 +51,7 @@ public sealed class StepServerTests
     }
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task Only_workers_with_equal_versions_train_together()
     {
         await using var scenario = CreateScenario();
@@ -79,6 +81,7 @@ public sealed class StepServerTests
     [InlineData("root", null)]
     [InlineData("root", "nobody")]
     [InlineData("daemon", "nobody")]
+    [Trait("speed", "release")]
     public async Task A_hostile_step_of_another_user_gets_nothing_and_ends_with_its_server(string owner, string? user)
     {
         await using var scenario = await CreateOpenScenario();
@@ -182,7 +185,13 @@ public sealed class StepServerTests
         return server;
     }
 
-    private static Task<SweepDriver> Submit(Scenario scenario, string step, int workers, int loaders = 0, string more = "") =>
+    private static Task<SweepDriver> Submit(
+        Scenario scenario,
+        string step,
+        int workers,
+        int loaders = 0,
+        string more = ""
+    ) =>
         scenario.Submit(
             $$"""
             apiVersion: divco/v1

@@ -47,6 +47,7 @@ public sealed class TransferTests
     private static CancellationToken Cancel => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task Photos_go_in_and_a_sweep_with_the_hashes_of_a_local_run_comes_out()
     {
         await using var scenario = new Scenario();
@@ -132,6 +133,7 @@ public sealed class TransferTests
     }
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task Patches_travel_too()
     {
         await using var scenario = new Scenario();
@@ -160,6 +162,7 @@ public sealed class TransferTests
     }
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task Transfers_continue_after_kills_and_send_nothing_twice()
     {
         await using var scenario = new Scenario();
@@ -343,6 +346,7 @@ public sealed class TransferTests
     }
 
     [Fact]
+    [Trait("speed", "release")]
     public async Task A_copied_sweep_does_not_train_while_a_link_leads_out_of_its_folder()
     {
         await using var scenario = new Scenario();
