@@ -215,5 +215,6 @@ public sealed class StepServerTests
             .ErrorLines(server)
             .Where(line => line.Contains($"{server}/cpu0 can't train it", StringComparison.Ordinal));
 
-    private static IReadOnlyList<int> ListChildren(Scenario scenario) => scenario.Processes.Named("divco-child");
+    private static IReadOnlyList<int> ListChildren(Scenario scenario) =>
+        [.. scenario.Processes.Named("divco-child"), .. scenario.Processes.Named("pt_data_worker")];
 }
