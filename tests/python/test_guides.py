@@ -123,6 +123,7 @@ class TestTutorials(Guide):
         for archive in source.glob("*.gz"):
             (raw / archive.stem).write_bytes(gzip.decompress(archive.read_bytes()))
 
+    @pytest.mark.release
     def test_images(self):
         random = numpy.random.default_rng(0)
         for split, number in itertools.product(["train", "val", "test"], range(12)):
@@ -135,6 +136,7 @@ class TestTutorials(Guide):
         self.follow("docs/tutorials/images.md")
         self.assert_written("results/streets/trials/0/samples/*.png", "new-streets/*.png", "four-streets.png")
 
+    @pytest.mark.release
     def test_loop_gets_the_same_weights_on_one_device_and_on_two(self, fashion_mnist):
         self.follow("docs/tutorials/loop.md")
         self.assert_written("samples.png")

@@ -157,6 +157,7 @@ def read_statuses(sweep):
 
 @pytest.mark.long
 @pytest.mark.needs("diffusers")
+@pytest.mark.release
 class TestProgram:
     """Each fixture has a trial for each case that the selected tests have."""
 
