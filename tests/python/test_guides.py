@@ -146,6 +146,7 @@ class TestTutorials(Guide):
         assert len(sweeps) == 2
         assert sweeps[0].best.weights_sha256 == sweeps[1].best.weights_sha256
 
+    @pytest.mark.release
     def test_search(self, fashion_mnist):
         self.follow("docs/tutorials/search.md")
         self.assert_written("denoiser.pt", "results/*/trials/11")
@@ -153,6 +154,7 @@ class TestTutorials(Guide):
 
 @pytest.mark.long
 class TestFirstHour(Guide):
+    @pytest.mark.release
     def test_pairs_that_are_larger_than_the_model_are_translated_as_well_as_in_the_training(self):
         write_discs(self.folder / "pairs/train", range(64), size=256)
         write_discs(self.folder / "pairs/test", range(64, 76), size=256)
