@@ -73,6 +73,7 @@ class Features:
     """The tests of all ways. Each test has its own seed, so that it continues no sweep of another one."""
 
     own_settings: dict
+    loss: str
     optimizer = {}
     """The settings of an optimizer with much state. A loop has its own."""
 
@@ -116,13 +117,14 @@ class Features:
         assert whole[0].value == longer[0].value
 
     def test_the_size_of_the_batch_can_be_searched(self):
-        search = {"parameters": {"batch_size": [4, 6]}, "method": "grid", "goal": "recent_loss"}
+        search = {"parameters": {"batch_size": [4, 6]}, "method": "grid", "goal": self.loss}
         sweep = self.train(seed=4, steps=1, batch_size=None, **search)
         assert sweep[0].weights_sha256 != sweep[1].weights_sha256
 
 
 class TestBuiltIn(Features):
     own_settings = {"spec": FOLDER, "model": {"image_size": SIZE, "channels": 1, "width": 4}, "negatives": 2}
+    loss = "loss_g"
     optimizer = {"optimizer": {"type": "adamw", "max_grad_norm": 0.01, "warmup": 4, "ema_decay": 0.9}}
 
     def test_FID_can_be_the_goal_and_an_evaluation_can_be_added_later(self):
@@ -168,6 +170,7 @@ class TestLoop(Features):
     images, labels = SPLITS["train"]
     data = StackDataset(image=images[:, None] / 127.5 - 1, label=labels)
     own_settings = {"module": gan, "data": data}
+    loss = "recent_loss"
 
     @pytest.fixture
     def switch(self, folder):
