@@ -2,7 +2,8 @@
 
 An archive has:
 
-    project         the user's code and images, and the results of divco.run without a cluster
+    project         the user's code and images, a loop's own files, and the results of divco.run without a cluster
+    networks        the build of the user's networks in C#
     results         a cluster's sweeps and records; each unfinished NAME has a finished twin NAME-whole
     downloads       a sweep of the cluster
     exports         the exports of some finished sweeps
@@ -13,27 +14,30 @@ An archive has:
     expected.json   the calls, and what the build has said about their sweeps
 """
 
+import argparse
 import hashlib
 import json
 import math
 import os
 import pathlib
 import shutil
+import subprocess
 import sys
 import tarfile
+import time
 from unittest import mock
 
 import earlier_build
 import workspace
 from divco._program import Json
-from earlier_build import INTERRUPTED_AT, LOCAL, STEPS, ask, call, serve
+from earlier_build import INTERRUPTED_AT, LOCAL, LOCAL_KINDS, OWN_NETWORKS, STEPS, ask, call, serve
 from PIL import Image, ImageDraw, ImageFilter
 
 BUILT_IN = ["classes", "pairs", "domains"]
 LOOPS = ["namespace", "command-line", "lightning", "validating", "shards", "stream", "no-goal"]
 EXPORTED = [*BUILT_IN, "namespace", "lightning"]
 STOPPING = {"DIVCO_SERVER_STOP_AFTER_STEP": str(INTERRUPTED_AT)}
-LEFT_OUT = ["ready", "calls.json", "answers.json", "__pycache__"]
+LEFT_OUT = ["ready", "calls.json", "answers.json", "__pycache__", "obj"]
 
 
 def draw(shape: str, number: int) -> Image.Image:
@@ -54,6 +58,18 @@ def write_images() -> None:
     for number in range(24):
         images[f"pairs/photos/{number}.png"] = draw("ellipse", number)
         images[f"pairs/edges/{number}.png"] = draw("ellipse", number).filter(ImageFilter.FIND_EDGES)
+    save_images(images)
+
+
+def write_split_images() -> None:
+    images = {}
+    for shape in ("ellipse", "rectangle"):
+        for split, numbers in (("train", range(12)), ("test", range(12, 18))):
+            images |= {f"split/{split}/{shape}/{number}.png": draw(shape, number).reduce(2) for number in numbers}
+    save_images(images)
+
+
+def save_images(images: dict[str, Image.Image]) -> None:
     for name, image in images.items():
         path = pathlib.Path("project", name)
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -70,12 +86,66 @@ def submit(kinds: list[str], suffix: str, server: str) -> dict[str, Json]:
     return {one["name"]: {"call": one, "sweep": ask("get", answer["id"])} for one, answer in zip(calls, answers)}
 
 
+def describe_local_call(kind: str, name: str) -> Json:
+    arguments = {"arguments": {"output": f"outputs/{name}"}} if kind == "files" else {}
+    return {"kind": kind, "name": name, "devices": "cpu:1"} | arguments
+
+
 def train_here(kind: str, name: str, **keywords: object) -> dict[str, Json]:
     """Like `submit`, for one sweep without a cluster."""
-    given = {"kind": kind, "name": name, "devices": "cpu:1"}
+    given = describe_local_call(kind, name)
     [answer] = earlier_build.run_script([given | keywords])
     assert "id" in answer, answer
     return {name: {"call": given, "sweep": ask("get", answer["id"], f"--results={LOCAL}")}}
+
+
+def train_until_killed(name: str) -> dict[str, Json]:
+    """Kills the loop that writes files, with its script and its server. So its log is ahead of its checkpoint."""
+    given = describe_local_call("files", name)
+    log = pathlib.Path("project", given["arguments"]["output"], "log.csv")
+    mark = os.path.abspath(name)
+    variables = os.environ | {workspace.MARK: mark}
+    with subprocess.Popen([sys.executable, "calls.py"], stdin=subprocess.PIPE, cwd="project", env=variables) as script:
+        try:
+            script.stdin.write(json.dumps([given]).encode())
+            script.stdin.close()
+            workspace.wait_until(f"{log} has its lines", lambda: count_lines(log) > INTERRUPTED_AT)
+            time.sleep(1)  # the step ends, and the next one waits
+        finally:
+            workspace.wait_until("the script has ended", lambda: workspace.kill_marked(mark) == 0)
+
+    [folder] = pathlib.Path(LOCAL).glob(f"{name}-[0-9a-f]*")
+    sweep = ask("get", folder.name, f"--results={LOCAL}")
+    assert [path.name[:11] for path in folder.glob("trials/0/checkpoints/step-*")] == ["step-000004"]
+    assert count_lines(log) == 1 + INTERRUPTED_AT
+    return {name: {"call": given, "sweep": sweep}}
+
+
+def count_lines(path: pathlib.Path) -> int:
+    return path.read_text().count("\n") if path.exists() else 0
+
+
+def build_networks() -> None:
+    options = ["--configuration=Release", "--output=networks", "--disable-build-servers"]
+    subprocess.check_call(["dotnet", "build", "project/networks", *options])
+
+
+def train_local_kinds() -> dict[str, Json]:
+    sweeps = {}
+    with earlier_build.use_own_networks():
+        for kind in LOCAL_KINDS:
+            sweeps |= train_here(kind, f"{kind}-whole")
+            if kind == "files":
+                sweeps |= train_until_killed(kind)
+            else:
+                with mock.patch.dict(os.environ, STOPPING):
+                    sweeps |= train_here(kind, kind)
+        for kind in [*OWN_NETWORKS, "test-folder"]:
+            sweep = sweeps[f"{kind}-whole"]["sweep"]["id"]
+            earlier_build.generate(sweep, f"generated/{kind}", f"--results={LOCAL}")
+            if kind in OWN_NETWORKS:
+                call("export", f"{sweep}/0@{STEPS}", f"--results={LOCAL}", f"--output-dir=exports/{kind}")
+    return sweeps
 
 
 def train_without_cluster() -> dict[str, Json]:
@@ -129,17 +199,25 @@ def clean(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--local", action="store_true")
+    options = parser.parse_args()
+
     os.environ["DIVCO_CPU_INSTRUCTIONS"] = "avx2"  # as in the tests
     with workspace.enter():
         shutil.copytree(earlier_build.FOLDER / "project", "project")
-        write_images()
+        build_networks()
+        write_split_images()
         expected = {
             "viewer_token": call("token", "guest", "--role=viewer").decode().strip(),
             "python": sys.version_info[:2],
             "libraries": earlier_build.identify_libraries(),
         }
         with earlier_build.be_owner():
-            expected["sweeps"] = train_without_cluster() | train_on_cluster()
+            expected["sweeps"] = train_local_kinds()
+            if not options.local:
+                write_images()
+                expected["sweeps"] |= train_without_cluster() | train_on_cluster()
         pathlib.Path("expected.json").write_text(json.dumps(expected, indent=1))
         write_archive()
 

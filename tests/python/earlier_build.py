@@ -25,6 +25,10 @@ INTERRUPTED_AT = 7
 STEPS = 10
 LOCAL = "project/results"
 
+OWN_NETWORKS = ["networks", "flawed-networks"]
+LOCAL_KINDS = [*OWN_NETWORKS, "test-folder", "scheduled", "files"]
+"""The kinds that train without a cluster, each with a twin. They need no other part of an archive."""
+
 
 def list_archives():
     """Returns the SHA-256 of each archive that was ever added, by its name."""
@@ -70,6 +74,10 @@ def be_owner() -> Iterator[None]:
         os.environ["DIVCO_TOKEN"] = call("token", "lab", "--role=submitter").decode().strip()
         yield
     tokens.write_bytes(others)
+
+
+def use_own_networks() -> contextlib.AbstractContextManager[object]:
+    return mock.patch.dict(os.environ, DIVCO_NETWORKS=os.path.abspath("networks"))
 
 
 def call(*words):

@@ -4,6 +4,7 @@ If this test fails, an upgrade would cost users their work. Fix the code, and ne
 """
 
 import contextlib
+import csv
 import hashlib
 import json
 import os
@@ -22,8 +23,8 @@ import pytest
 import torch
 import workspace
 from divco._bundle import bundle, digests
-from divco._program import Json
-from earlier_build import INTERRUPTED_AT, LOCAL, STEPS, ask, call
+from divco._program import Json, find_program
+from earlier_build import INTERRUPTED_AT, LOCAL, LOCAL_KINDS, OWN_NETWORKS, STEPS, ask, call
 from PIL import Image
 from safetensors.torch import load_file
 from torch import Tensor, nn
@@ -31,6 +32,9 @@ from torch import Tensor, nn
 BUILT_IN = ["classes", "pairs", "domains"]
 PICKLED = ["namespace", "command-line", "lightning"]
 NAMED = ["validating", "shards", "stream", "no-goal"]
+
+WITH_CLUSTER = sorted(earlier_build.list_archives().keys() - {"001.tar.xz", "003.tar.xz"})
+WITH_LOCAL_KINDS = sorted(earlier_build.list_archives().keys() - {"001.tar.xz", "002.tar.xz"})
 
 LOOPS_HAVE_OTHER_BITS = {"002.tar.xz"}
 """The archives whose loops may need --inexact on an equal machine, because the changelog announces a change of bits.
@@ -60,8 +64,8 @@ def read_weights(trial: str, step: int, results: str = "results") -> dict[str, T
     return load_file(find_checkpoint(trial, step, results) / "weights.safetensors")
 
 
-def read_hardware_class(trial: str, step: int) -> str:
-    return json.loads((find_checkpoint(trial, step) / "manifest.json").read_text())["hardware_class"]
+def read_hardware_class(trial: str, step: int, results: str = "results") -> str:
+    return json.loads((find_checkpoint(trial, step, results) / "manifest.json").read_text())["hardware_class"]
 
 
 def finish(sweep: str) -> Json:
@@ -118,6 +122,10 @@ def select_result(sweep: Json) -> Json:
     return {"trials": trials} | {key: status.get(key) for key in ("state", "best", "verdict")}
 
 
+def create_loops_model() -> nn.Module:
+    return nn.Sequential(nn.Linear(8, 16), nn.Tanh(), nn.Linear(16, 8))
+
+
 def assert_has_weights(model: nn.Module, stored: dict[str, Tensor]) -> None:
     """A checkpoint's names start with the path of their network, such as model or module.model."""
     expected = {name.rpartition("model.")[2]: tensor for name, tensor in stored.items()}
@@ -127,6 +135,19 @@ def assert_has_weights(model: nn.Module, stored: dict[str, Tensor]) -> None:
 def read_images(folder: str) -> dict[str, numpy.ndarray]:
     files = pathlib.Path(folder).rglob("*.png")
     return {os.path.relpath(file, folder): numpy.asarray(Image.open(file), dtype=int) for file in files}
+
+
+def assert_generates_stored_images(sweep: str, kind: str, results: str) -> None:
+    earlier_build.generate(sweep, f"new-images/{kind}", f"--results={results}")
+
+    found, stored = read_images(f"new-images/{kind}"), read_images(f"generated/{kind}")
+    assert stored
+    for name, pixels in stored.items():
+        assert abs(found[name] - pixels).max() <= 1, name
+
+
+def read_files(folder: pathlib.Path) -> dict[str, bytes]:
+    return {str(file.relative_to(folder)): file.read_bytes() for file in folder.rglob("*") if file.is_file()}
 
 
 @contextlib.contextmanager
@@ -155,7 +176,7 @@ def pretend_same_libraries() -> None:
 def test_no_archive_was_replaced_or_removed():
     found = {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in earlier_build.FOLDER.glob("*.tar.xz")}
     assert found == earlier_build.list_archives()
-    assert found.keys() >= {"001.tar.xz", "002.tar.xz"}
+    assert found.keys() >= {"001.tar.xz", "002.tar.xz", "003.tar.xz"}
 
 
 @pytest.mark.slow
@@ -174,7 +195,7 @@ def test_trials_with_records_in_redis_end_and_keep_their_hashes_unless_they_are_
 
 
 class Archive:
-    """An archive in the working folder, and the server that has taken over its cluster."""
+    """An archive in the working folder, and the server, if any, that has taken over its cluster."""
 
     def __init__(self, name: str):
         self.name = name
@@ -195,9 +216,27 @@ class Archive:
         return ask("get", self.get_id(name), *([f"--results={LOCAL}"] if self.is_local(name) else []))
 
     def assert_settings_are_kept(self) -> None:
-        listed = {sweep["id"]: sweep for sweep in ask("list")["sweeps"] + ask("list", f"--results={LOCAL}")["sweeps"]}
+        sweeps = ask("list", f"--results={LOCAL}")["sweeps"] + (ask("list")["sweeps"] if self.server else [])
+        listed = {sweep["id"]: sweep for sweep in sweeps}
         for name, recorded in self.sweeps.items():
-            assert_keeps(select_settings(listed[recorded["id"]]), select_settings(recorded), name)
+            if self.server or self.is_local(name):
+                assert_keeps(select_settings(listed[recorded["id"]]), select_settings(recorded), name)
+
+    def assert_ends_like_twin(self, kind: str, trial: Json, twin: Json) -> None:
+        results = LOCAL if self.is_local(kind) else "results"
+        misses = measure_misses(trial["id"], twin["id"], results)
+        print(f"{trial['id']}: inexact is {trial['inexact']}, {misses=}")
+        assert max(misses[network] for network in misses.keys() - CHAOTIC.get(kind, set())) < TOLERANCE, misses
+
+        is_loop = "module" in self.sweeps[kind]["spec"]["trial"]
+        has_same_libraries = not is_loop or self.expected["libraries"] == earlier_build.identify_libraries()
+        classes = {read_hardware_class(one["id"], STEPS, results) for one in (trial, twin)}
+        if not has_same_libraries or len(classes) > 1:
+            return
+        if kind in OWN_NETWORKS or (is_loop and self.name not in LOOPS_HAVE_OTHER_BITS):
+            assert not trial["inexact"], trial
+        if not trial["inexact"]:
+            assert trial["checkpoint"]["weights_sha256"] == twin["checkpoint"]["weights_sha256"]
 
     def assert_results_are_kept(self, *names: str) -> None:
         for name in names:
@@ -226,7 +265,7 @@ class Archive:
 @pytest.mark.slow
 @pytest.mark.needs("lightning", "PIL")
 class TestArchive:
-    @pytest.fixture(scope="class", params=sorted(earlier_build.list_archives().keys() - {"001.tar.xz"}))
+    @pytest.fixture(scope="class", params=WITH_CLUSTER)
     def archive(self, request: pytest.FixtureRequest) -> Iterator[Archive]:
         with workspace.enter():
             archive = Archive(request.param)
@@ -250,19 +289,10 @@ class TestArchive:
     def test_interrupted_trials_end_with_the_undisturbed_weights(self, archive: Archive, kind: str) -> None:
         if kind in PICKLED:
             archive.require_same_python()
-        has_same_libraries = kind in BUILT_IN or archive.expected["libraries"] == earlier_build.identify_libraries()
         twins = archive.sweeps[f"{kind}-whole"]["status"]["trials"]
 
         for trial, twin in zip(finish(archive.get_id(kind))["trials"], twins, strict=True):
-            misses = measure_misses(trial["id"], twin["id"])
-            print(f"{trial['id']}: inexact is {trial['inexact']}, {misses=}")
-            assert max(misses[network] for network in misses.keys() - CHAOTIC.get(kind, set())) < TOLERANCE, misses
-
-            is_equal = has_same_libraries and len({read_hardware_class(one["id"], STEPS) for one in (trial, twin)}) == 1
-            if is_equal and kind not in BUILT_IN and archive.name not in LOOPS_HAVE_OTHER_BITS:
-                assert not trial["inexact"], trial
-            if is_equal and not trial["inexact"]:
-                assert trial["checkpoint"]["weights_sha256"] == twin["checkpoint"]["weights_sha256"]
+            archive.assert_ends_like_twin(kind, trial, twin)
 
     def test_repeated_calls_of_built_in_tasks_return_or_finish_their_sweeps(self, archive: Archive) -> None:
         archive.repeat(["classes-whole", "pairs-whole"])
@@ -305,7 +335,7 @@ class TestArchive:
             torch.testing.assert_close(load_file(f"new-exports/{kind}/{file.name}"), load_file(file), rtol=0, atol=0)
 
     def test_a_stored_export_loads(self, archive: Archive) -> None:
-        model = nn.Sequential(nn.Linear(8, 16), nn.Tanh(), nn.Linear(16, 8))
+        model = create_loops_model()
         divco.load_export("exports/namespace", model)
 
         assert_has_weights(model, read_weights(f"{archive.get_id('namespace-whole')}/0", STEPS))
@@ -314,12 +344,7 @@ class TestArchive:
         ("kind", "results"), [("classes", "results"), ("domains", "results"), ("pairs", "downloads")]
     )
     def test_built_in_tasks_generate_the_stored_images(self, archive: Archive, kind: str, results: str) -> None:
-        earlier_build.generate(archive.get_id(f"{kind}-whole"), f"new-images/{kind}", f"--results={results}")
-
-        found, stored = read_images(f"new-images/{kind}"), read_images(f"generated/{kind}")
-        assert stored
-        for name, pixels in stored.items():
-            assert abs(found[name] - pixels).max() <= 1, name
+        assert_generates_stored_images(archive.get_id(f"{kind}-whole"), kind, results)
 
     def test_more_steps_train_on_the_images_that_the_sweep_began_with(self, archive: Archive) -> None:
         """This test changes a sweep, so it comes last."""
@@ -330,3 +355,82 @@ class TestArchive:
 
         [trial] = archive.read_sweep("photos-whole")["status"]["trials"]
         assert (trial["state"], trial["step"]) == ("STATE_SUCCEEDED", STEPS + 2)
+
+
+@pytest.mark.slow
+class TestLocalKinds:
+    """No server runs here, and the project has moved since its training."""
+
+    @pytest.fixture(scope="class", params=WITH_LOCAL_KINDS)
+    def archive(self, request: pytest.FixtureRequest) -> Iterator[Archive]:
+        with workspace.enter():
+            archive = Archive(request.param)
+            pretend_same_libraries()
+            with earlier_build.be_owner(), earlier_build.use_own_networks():
+                yield archive
+
+    @pytest.fixture
+    def folder(self, archive: Archive) -> pathlib.Path:
+        return pathlib.Path.cwd()
+
+    @pytest.fixture(scope="class")
+    def finished(self, archive: Archive) -> dict[str, Json]:
+        """The interrupted trial of each kind, once it has finished. The command's --inexact is for other machines."""
+        archive.repeat([kind for kind in LOCAL_KINDS if kind != "files"])
+        resume = [find_program(), "resume", archive.get_id("files"), "--devices=cpu:1", "--trust-code", "--inexact"]
+        workspace.check_output(resume, cwd="project")
+        archive.assert_settings_are_kept()
+        return {kind: archive.read_sweep(kind)["status"]["trials"][0] for kind in LOCAL_KINDS}
+
+    def test_finished_sweeps_keep_their_settings_and_results(self, archive: Archive) -> None:
+        archive.assert_settings_are_kept()
+        archive.assert_results_are_kept("flawed-networks-whole", "test-folder-whole", "files-whole")
+
+    @pytest.mark.parametrize("kind", [*OWN_NETWORKS, "test-folder"])
+    def test_generate_draws_the_stored_images(self, archive: Archive, kind: str) -> None:
+        assert_generates_stored_images(archive.get_id(f"{kind}-whole"), kind, LOCAL)
+
+    @pytest.mark.parametrize("kind", OWN_NETWORKS)
+    def test_a_new_export_has_the_content_of_the_stored_one(self, archive: Archive, kind: str) -> None:
+        checkpoint = f"{archive.get_id(f'{kind}-whole')}/0@{STEPS}"
+        call("export", checkpoint, f"--results={LOCAL}", f"--output-dir=new-exports/{kind}")
+
+        found, stored = (read_files(pathlib.Path(folder, kind)) for folder in ("new-exports", "exports"))
+        assert found["generator.dat"] == stored["generator.dat"]
+        assert_keeps(json.loads(found["model.json"]), json.loads(stored["model.json"]), "model.json")
+
+    @pytest.mark.parametrize("kind", LOCAL_KINDS)
+    def test_interrupted_trials_end_like_their_twins(
+        self, archive: Archive, finished: dict[str, Json], kind: str
+    ) -> None:
+        trial = finished[kind]
+        [twin] = archive.sweeps[f"{kind}-whole"]["status"]["trials"]
+
+        assert (trial["state"], trial["step"]) == ("STATE_SUCCEEDED", STEPS)
+        archive.assert_ends_like_twin(kind, trial, twin)
+        assert trial["value"] == pytest.approx(twin["value"], rel=0.02), "the validation has changed"
+
+    def test_the_files_of_a_killed_loop_end_whole(self, finished: dict[str, Json]) -> None:
+        folder = pathlib.Path("project/outputs/files")
+        files = read_files(folder)
+        steps = [int(line["step"]) for line in csv.DictReader(files["log.csv"].decode().splitlines())]
+
+        assert steps == list(range(1, STEPS + 1))
+        assert files.keys() == read_files(folder.with_name("files-whole")).keys()
+        for name in ("models/8.pt", "best.pt"):
+            model = create_loops_model()
+            model.load_state_dict(torch.load(folder / name))
+            assert_has_weights(model, read_weights(finished["files"]["id"], 8, LOCAL))
+
+    @pytest.mark.parametrize("name", ["scheduled-whole", "files-whole", "files"])
+    @pytest.mark.usefixtures("finished")
+    def test_loops_load_and_leave_their_files_alone(
+        self, archive: Archive, name: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.chdir("project")
+        outputs = pathlib.Path("outputs")
+        before = read_files(outputs)
+        trial = divco.Sweep(f"results/{archive.get_id(name)}")[0]
+
+        assert_has_weights(trial.load(at_step=STEPS, trust_code=True).model, read_weights(trial.id, STEPS))
+        assert read_files(outputs) == before

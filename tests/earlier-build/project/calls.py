@@ -61,6 +61,12 @@ def describe_file(task: str, folder: str, **trial: Any) -> dict[str, Any]:
     return {"spec": {"name": folder, "trial": {"task": task, "dataset": images, "negatives": 2, **trial}}}
 
 
+def describe_networks(generator: str) -> dict[str, Any]:
+    """The classes are in networks/Networks.cs, and DIVCO_NETWORKS names their build."""
+    model = {"generator": generator, "discriminator": "Critic", "image_size": 16, "latent_dim": 4, "feature_dim": 4}
+    return describe_file("class_conditional", "split", batch_size=4, model=model)
+
+
 KINDS = {
     "classes": lambda: describe_file(
         "class_conditional", "classes", batch_size=8, model={"width": 2, "latent_dim": 4, "feature_dim": 4}
@@ -74,12 +80,22 @@ KINDS = {
         "batch_size": 2,
     },
     "photos": lambda: {"data": "classes", "task": "class_conditional", "model": {"width": 2}, "batch_size": 8},
+    "test-folder": lambda: {
+        "data": "split",
+        "task": "class_conditional",
+        "model": {"width": 2, "latent_dim": 4},
+        "batch_size": 4,
+    },
+    "networks": lambda: describe_networks("Painter"),
+    "flawed-networks": lambda: describe_networks("FlawedPainter"),
     "namespace": lambda: {"module": with_namespace, "arguments": argparse.Namespace(lr=0.02)},
     "command-line": lambda: {"module": with_command_line, "arguments": ["--lr", "0.03"]},
     "lightning": describe_lightning,
     "noisy": lambda: {"module": noisy},
     "validating": lambda: {"module": "loops.py:validating", "goal": VAL_LOSS},
     "shards": lambda: {"module": "loops.py:plain", "shards": {"data": 2}},
+    "scheduled": lambda: {"module": "loops.py:scheduled", "shards": {"data": 2}},
+    "files": lambda: {"module": "writer.py:main", "goal": VAL_LOSS},
     "stream": lambda: {"module": "loops.py:stream"},
     "no-goal": lambda: {"module": "loops.py:plain", "parameters": {"lr": [0.01, 0.03]}},
     "search": lambda: {

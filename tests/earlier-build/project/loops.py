@@ -1,5 +1,6 @@
 """Loops that calls.py names by this file. None shuffles or draws noise, so the seeding only affects their start."""
 
+import math
 import time
 from collections.abc import Callable, Iterator
 
@@ -56,6 +57,24 @@ def validating(lr: float = 0.01, pause: float = 0) -> divco.Loop:
         return {"val_loss": mse_loss(model(x), y)}
 
     return create_loop(lr, DataLoader(create_examples(), batch_size=4), validation)
+
+
+def scheduled() -> divco.Loop:
+    """Has a schedule for four epochs on two shards, which take turns with the loader's batches."""
+    loader = DataLoader(create_examples(), batch_size=4)
+    model = create_model()
+    optimizer = torch.optim.Adam(model.parameters(), 0.02)
+    scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, math.ceil(4 * len(loader) / 2))
+
+    def train_step(batch: list[Tensor]) -> Tensor:
+        loss = mse_loss(model(batch[0]), batch[1])
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        scheduler.step()
+        return loss
+
+    return divco.Loop(train_step, loader)
 
 
 class Waves(IterableDataset):
