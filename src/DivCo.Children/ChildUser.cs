@@ -70,15 +70,13 @@ public sealed record ChildUser(string Name, uint Id, uint Group, string Home)
         start.RedirectStandardError = true;
         try
         {
-            using var process = Process.Start(start)!;
-            if (!process.WaitForExit(_deadline))
-            {
-                process.Kill();
-                throw new IOException($"{start.FileName} didn't end within {_deadline.TotalSeconds} s");
-            }
-
-            var output = process.ExitCode == 0 ? process.StandardOutput : process.StandardError;
-            return (process.ExitCode, output.ReadToEnd().Trim());
+            var result = Process.RunAndCaptureText(start, _deadline);
+            var code = result.ExitStatus.ExitCode;
+            return (code, (code == 0 ? result.StandardOutput : result.StandardError).Trim());
+        }
+        catch (TimeoutException e)
+        {
+            throw new IOException($"{start.FileName} didn't end within {_deadline.TotalSeconds} s", e);
         }
         catch (Win32Exception e)
         {

@@ -11,13 +11,13 @@ namespace DivCo.Children;
 
 /// <summary>The process of a child. Its parent is the <see cref="ForkServer"/>, which reports its exit code.</summary>
 /// <remarks>The kernel kills the child and its loaders when its standard input closes, so none of them outlives this process.</remarks>
-public sealed partial class ForkedProcess : IDisposable
+public sealed class ForkedProcess : IDisposable
 {
     /// <summary>An exit code above this one stands for a signal.</summary>
     public const int Signalled = 128;
 
     /// <summary>SIGURG, which <c>divco/_child/process/interruption.py</c> handles. Other processes ignore it.</summary>
-    private const int InterruptSignal = 23;
+    private const PosixSignal InterruptSignal = (PosixSignal)23;
 
     private static readonly TimeSpan _forkDeadline = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
@@ -123,9 +123,12 @@ public sealed partial class ForkedProcess : IDisposable
     public void Interrupt()
     {
         // Other numbers would stand for groups of processes.
-        if (Id > 0)
+        if (Id > 0 && SafeProcessHandle.TryOpen(Id, out var process))
         {
-            _ = SendSignal(Id, InterruptSignal);
+            using (process)
+            {
+                _ = process.Signal(InterruptSignal);
+            }
         }
     }
 
@@ -163,9 +166,6 @@ public sealed partial class ForkedProcess : IDisposable
         _parent.Dispose();
         Channel.Dispose();
     }
-
-    [LibraryImport("libc", EntryPoint = "kill")]
-    private static partial int SendSignal(int process, int signal);
 
     /// <returns>Null if the fork server has ended, or sends no number in time.</returns>
     private int? ReadNumber(TimeSpan limit)

@@ -320,28 +320,18 @@ public sealed partial record TorchInstallation(string Folder, string Version, Ve
     {
         try
         {
-            using var process = Process.Start(
-                new ProcessStartInfo(Programs.Locate("python3"), ["-c", FindTorchCode])
-                {
-                    Environment = { [Programs.SafePathVariable] = "1" },
-                    RedirectStandardOutput = true,
-                    RedirectStandardError = true,
-                }
-            )!;
-            var answer = process.StandardOutput.ReadToEndAsync();
-            if (!process.WaitForExit(_pythonTimeout))
+            var start = new ProcessStartInfo(Programs.Locate("python3"), ["-c", FindTorchCode])
             {
-                process.Kill(entireProcessTree: true);
-                return null;
-            }
-
-            return answer.GetAwaiter().GetResult().Trim() is { Length: > 0 } package
-                ? FindLibraryFolder(package)
-                : null;
+                Environment = { [Programs.SafePathVariable] = "1" },
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            };
+            var package = Process.RunAndCaptureText(start, _pythonTimeout).StandardOutput.Trim();
+            return package.Length > 0 ? FindLibraryFolder(package) : null;
         }
-        catch (Win32Exception)
+        catch (Exception e) when (e is Win32Exception or TimeoutException)
         {
-            return null; // Python isn't installed
+            return null; // Python isn't installed, or hangs
         }
     }
 

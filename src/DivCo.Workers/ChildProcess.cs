@@ -28,10 +28,11 @@ public static class ChildProcess
         return RunAsync(start, input, cancel);
     }
 
-    /// <summary>Runs any program to its end. If the caller cancels, the process is killed.</summary>
+    /// <summary>Runs any program to its end. If the caller cancels or exits, the process is killed.</summary>
     /// <exception cref="System.ComponentModel.Win32Exception">The program can't be started.</exception>
     public static async Task<ChildResult> RunAsync(ProcessStartInfo start, byte[] input, CancellationToken cancel)
     {
+        start.KillOnParentExit = true;
         start.RedirectStandardInput = true;
         start.RedirectStandardOutput = true;
         start.RedirectStandardError = true;

@@ -199,19 +199,13 @@ internal sealed class ServerProcess(LocalServerOptions options, Process process,
 
 internal static class Signals
 {
-    private const int SigTerm = 15;
-
     /// <summary>Sends SIGTERM to a process. If it's still running after the grace period, kills it.</summary>
     public static async Task StopAsync(Process process, TimeSpan grace)
     {
         using var timeout = new CancellationTokenSource(grace);
         try
         {
-            if (!process.HasExited)
-            {
-                _ = Kill(process.Id, SigTerm);
-            }
-
+            _ = process.Signal(PosixSignal.SIGTERM);
             await process.WaitForExitAsync(timeout.Token);
         }
         catch (OperationCanceledException)
@@ -222,8 +216,4 @@ internal static class Signals
             await process.WaitForExitAsync(CancellationToken.None).EndsWithin(ServerShutdown.Leave);
         }
     }
-
-    [DllImport("libc", EntryPoint = "kill")]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int Kill(int processId, int signal);
 }

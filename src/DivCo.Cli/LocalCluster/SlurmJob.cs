@@ -125,22 +125,23 @@ internal sealed record SlurmJob(long Id, string Launch, int Rank, int Tasks, int
     /// <summary>Returns the job's end in seconds since 1970. Null if the job has no limit, or if squeue is missing or doesn't answer.</summary>
     private async Task<long?> AskForEndAsync(CancellationToken cancel)
     {
+        var start = new ProcessStartInfo(Programs.Locate("squeue"), ["--noheader", $"--jobs={Id}", "--format=%A %e"])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            Environment = { ["SLURM_TIME_FORMAT"] = "%s" },
+        };
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(TimeSpan.FromSeconds(10));
         try
         {
-            using var squeue = Process.Start(
-                new ProcessStartInfo(Programs.Locate("squeue"), ["--noheader", $"--jobs={Id}", "--format=%A %e"])
-                {
-                    RedirectStandardOutput = true,
-                    Environment = { ["SLURM_TIME_FORMAT"] = "%s" },
-                }
-            )!;
-            var lines = await squeue.StandardOutput.ReadToEndAsync(cancel).WaitAsync(TimeSpan.FromSeconds(10), cancel);
+            var lines = (await Process.RunAndCaptureTextAsync(start, deadline.Token)).StandardOutput;
 
             // For one job of an array, squeue may list all of them.
             var jobs = lines.Split('\n').Select(line => line.Split(' '));
             return ParseNumber(jobs.FirstOrDefault(words => words[0] == $"{Id}")?[^1]);
         }
-        catch (Exception e) when (e is Win32Exception or TimeoutException)
+        catch (Exception e) when (e is Win32Exception or OperationCanceledException && !cancel.IsCancellationRequested)
         {
             return null;
         }

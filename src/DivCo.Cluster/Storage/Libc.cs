@@ -6,8 +6,7 @@ namespace DivCo.Cluster.Storage;
 /// <summary>A file system call that .NET doesn't have: naming a file without replacing another one.</summary>
 internal static partial class Libc
 {
-    private const int NotPermitted = 1,
-        NotImplemented = 38,
+    private const int NotImplemented = 38,
         NotSupported = 95;
     private const int NoSuchEntry = 2;
     private const int AlreadyExists = 17;
@@ -24,13 +23,18 @@ internal static partial class Libc
     /// </summary>
     public static bool TryRename(string file, string name)
     {
-        if (Link(file, name) == 0)
+        int error;
+        try
         {
+            _ = File.CreateHardLink(name, file);
             return true;
         }
-
-        var error = Marshal.GetLastPInvokeError();
-        if (error is NotPermitted or NotImplemented or NotSupported)
+        catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return false;
+        }
+        catch (Exception e)
+            when (e is UnauthorizedAccessException or IOException { HResult: NotImplemented or NotSupported })
         {
             if (Rename(CurrentFolder, file, CurrentFolder, name, NoReplace) == 0)
             {
@@ -38,6 +42,10 @@ internal static partial class Libc
             }
 
             error = Marshal.GetLastPInvokeError();
+        }
+        catch (IOException e)
+        {
+            error = e.HResult;
         }
 
         return error is AlreadyExists or NoSuchEntry ? false : throw Failed(name, error);
@@ -55,9 +63,6 @@ internal static partial class Libc
             ? new IOException(message, reason)
             : new FolderStoreException($"{message}.", reason);
     }
-
-    [LibraryImport("libc", EntryPoint = "link", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Link(string file, string name);
 
     [LibraryImport("libc", EntryPoint = "renameat2", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Rename(int oldFolder, string oldName, int newFolder, string newName, uint flags);

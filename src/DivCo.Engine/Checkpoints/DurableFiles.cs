@@ -47,7 +47,7 @@ public static partial class DurableFiles
     {
         try
         {
-            if (HardLink(path, name) != 0)
+            if (!TryHardLink(path, name))
             {
                 using FileStream file = File.OpenRead(path);
                 Write(name, file.CopyTo);
@@ -66,7 +66,7 @@ public static partial class DurableFiles
     {
         var folder = Path.GetDirectoryName(name)!;
         DurableFolder.Create(folder);
-        if (HardLink(upload, name) != 0 && File.Exists(upload))
+        if (!TryHardLink(upload, name) && File.Exists(upload))
         {
             using var file = File.OpenRead(upload);
             AtomicFile.Write(name, file.CopyTo, AtomicFile.Private);
@@ -75,8 +75,18 @@ public static partial class DurableFiles
         DurableFolder.Flush(folder);
     }
 
-    [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int HardLink(string path, string name);
+    private static bool TryHardLink(string path, string name)
+    {
+        try
+        {
+            _ = File.CreateHardLink(name, path);
+            return true;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
 
     [LibraryImport("libc", EntryPoint = "sync_file_range")]
     private static partial int SynchroniseRange(SafeHandle file, long offset, long length, uint flags);

@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using System.Runtime.InteropServices;
 using DivCo.Children;
 using DivCo.Platform;
 using DivCo.Tasks.Torch;
@@ -7,7 +6,7 @@ using DivCo.Tasks.Torch;
 namespace DivCo.Workers;
 
 /// <summary>The test of one GPU in a child process. A broken GPU can abort or block the process that opens it.</summary>
-public static partial class GpuTest
+public static class GpuTest
 {
     /// <summary>The hidden command that calls <see cref="RunHere"/>.</summary>
     public const string Command = "test-gpu";
@@ -57,7 +56,6 @@ public static partial class GpuTest
     /// <exception cref="TorchUnusableException">The GPU is gone, or doesn't compute correctly.</exception>
     public static void RunHere(int number)
     {
-        _ = ExitWithParentAsync();
         var driver = GpuDriver.Read();
         if (driver.Gpus is not [var gpu, ..])
         {
@@ -67,24 +65,6 @@ public static partial class GpuTest
         TorchRuntime.Initialise();
         _ = LibtorchDevice.Open(gpu with { Number = number }).HardwareClass; // runs the kernels of a training, as a server does
     }
-
-    /// <summary>Keeps a test that hangs from outliving a server that is stopped during its start.</summary>
-    private static async Task ExitWithParentAsync()
-    {
-        var parent = GetParentId();
-        while (GetParentId() == parent)
-        {
-            await Task.Delay(TimeSpan.FromSeconds(1), TimeProvider.System);
-        }
-
-        Exit(1);
-    }
-
-    [LibraryImport("libc", EntryPoint = "getppid")]
-    private static partial int GetParentId();
-
-    [LibraryImport("libc", EntryPoint = "_exit")]
-    private static partial void Exit(int code);
 
     private static GpuTestFailure DescribeHang(Gpu gpu, TimeSpan limit) =>
         new($"{gpu} didn't finish its test within {limit.TotalSeconds:0} s; check it with nvidia-smi", HasHung: true);
