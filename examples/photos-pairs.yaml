@@ -15,6 +15,7 @@ spec:
       name: image-folder
       path: pairs              # relative to this file, or absolute
       input_half: left         # for separate files, write patterns into input and target instead
+      # flip: true             # also trains on mirrored pairs; not for letters or maps
     model: {image_size: 32, width: 16}   # up to 1024, or [height, width], with a GPU
     optimizer: {lr: 5e-4}
     batch_size: 8

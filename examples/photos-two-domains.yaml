@@ -15,6 +15,7 @@ spec:
     dataset:
       name: image-folder
       path: seasons            # relative to this file, or absolute
+      # flip: true             # also trains on mirrored images; not for letters or maps
     model: {image_size: 32, width: 8}    # up to 1024, or [height, width], and width 32 or 64, with a GPU
     optimizer: {lr: 5e-4}
     optimizers: {D_content: {lr: 2e-4}}

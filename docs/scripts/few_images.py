@@ -9,13 +9,13 @@ import sys
 import zlib
 
 # For each split: the prefix of its files in Fashion-MNIST, and the number of images to take from each class.
-SPLITS = {"train": ("train", 20), "test": ("t10k", 100)}
+SPLITS = {"train": ("train", 20), "val": ("t10k", 100)}
 SIZE = 28
 MARGIN = 2
 
 
 def write(folder):
-    """Writes the first images of each class to folder/train/CLASS and folder/test/CLASS.
+    """Writes the first images of each class to folder/train/CLASS and folder/val/CLASS.
 
     Does nothing if the folder exists.
     """

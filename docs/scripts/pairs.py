@@ -64,7 +64,7 @@ def write_fashion(folder, kind):
 
 
 def link_splits(options, held_out):
-    """Returns a folder whose test images are one of the two held-out splits."""
+    """Returns a folder whose validation images are one of the two held-out splits."""
     is_fashion = options.data in ("outlines", "noise")
     source = options.results / "data" if is_fashion else pathlib.Path(options.data)
     if is_fashion and not source.exists():
@@ -73,7 +73,7 @@ def link_splits(options, held_out):
     if not folder.exists():
         folder.mkdir(parents=True)
         (folder / "train").symlink_to((source / "train").resolve())
-        (folder / "test").symlink_to((source / held_out).resolve())
+        (folder / "val").symlink_to((source / held_out).resolve())
     return folder.resolve()
 
 
@@ -174,7 +174,7 @@ def main():
     trained.add_options(parser)
     options = parser.parse_args()
     options.network = f"{pathlib.Path(__file__).with_name('mobilenet.py')}:load"
-    options.real = [(link_splits(options, "test") / "test").resolve()]
+    options.real = [(link_splits(options, "test") / "val").resolve()]
     options.samples = 200
     options.picture = options.results / "samples.png"
     (print_radii if options.radii else print_objectives)(options)

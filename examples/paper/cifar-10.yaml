@@ -12,7 +12,7 @@ spec:
     diversity_loss: {values: [divco, none]}
     seed: {values: [1, 2, 3]}
   trial:
-    dataset: {name: cifar-10}         # or a folder with train/CLASS and test/CLASS: {name: image-folder, path: cifar-10, validation: 0}
+    dataset: {name: cifar-10}         # or image files: {name: image-folder, path: cifar-10, images: "{train|test}/{class}/*", validation: 0}
     model: {image_size: 32, width: 128, latent_dim: 100, feature_dim: 128, norm: batch}
     batch_size: 32
     steps: 312400                     # 200 epochs

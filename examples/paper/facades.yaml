@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=../sweep.schema.json
 # Translates labels of facades to photos with the settings of DivCo's released code. The baseline `latent_regression` is BicycleGAN.
-# For maps, set path: maps, steps: 219200 and decay_from: 109600. Needs a GPU. docs/paper.md lists what still differs.
+# For maps, set path: maps, images: "{train|val}/*", steps: 219200 and decay_from: 109600.
+# Needs a GPU. docs/paper.md lists what still differs.
 apiVersion: divco/v1
 kind: Sweep
 metadata: {name: paper-facades}
@@ -13,7 +14,14 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: paired
-    dataset: {name: image-folder, path: facades, input_half: right, load_size: 286, flip: true, validation: 0}   # the labels are the right half
+    dataset:
+      name: image-folder
+      path: facades
+      images: "{train|test}/*"        # the paper measures on the test images
+      input_half: right               # the labels
+      load_size: 286
+      flip: true
+      validation: 0
     model: {image_size: 256, width: 64, latent_dim: 8, architecture: bicycle_gan}
     batch_size: 1                     # one condition; a step takes two pairs
     steps: 80000                      # 400 epochs

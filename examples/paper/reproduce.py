@@ -178,6 +178,8 @@ def list_sweeps(experiment: Experiment, options: Options) -> dict[str, Settings]
     if experiment.name in options.images:
         settings |= {"dataset.name": "image-folder", "dataset.path": str(options.images[experiment.name])}
         settings["dataset.validation"] = 0  # the paper trains on the whole training set
+        if experiment is CIFAR_10:  # the other files have their patterns
+            settings["dataset.images"] = "{train|test}/{class}/*"
     if options.shrink:
         settings |= {**SHRUNK, **experiment.shrunk}
     return {

@@ -13,7 +13,14 @@ spec:
     seed: {values: [1, 2, 3]}
   trial:
     task: unpaired
-    dataset: {name: image-folder, path: summer2winter_yosemite, load_size: 256, flip: true, validation: 0}
+    dataset:
+      name: image-folder
+      path: summer2winter_yosemite
+      input: "{train|test}A/*"        # the paper measures on the test images
+      target: "{train|test}B/*"
+      load_size: 256
+      flip: true
+      validation: 0
     model: {image_size: 216, width: 64, latent_dim: 8}
     batch_size: 1                     # one condition; a batch has two images of each domain
     steps: 248000                     # 1,200 epochs, in which one batch in three trains all networks

@@ -61,11 +61,17 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
     /// <summary><c>dataset.hold_out</c> of an image-folder: true to have test images if possible, and to train on none of their copies.</summary>
     public bool HoldsOut { get; init; }
 
+    /// <summary><c>dataset.split_version</c> of an image-folder.</summary>
+    public int SplitVersion { get; init; } = SplitFields.FirstVersion;
+
     /// <summary>The rules for the files of an image-folder.</summary>
     public ImageReader Reader { get; init; } = ImageReader.Latest;
 
     /// <summary>Cache folder for the data set's pack. Null for <see cref="CacheFolder.Root"/>.</summary>
     public string? Cache { get; init; }
+
+    /// <summary>True if a folder named test is the validation set, and each class gives its own share.</summary>
+    internal bool HasFirstSplit => SplitVersion == SplitFields.FirstVersion;
 
     /// <summary>Creates the request for the data set of a trial.</summary>
     public static DatasetRequest For(TrainingConfig config, Split split, string? dataRoot) =>
@@ -96,6 +102,7 @@ public sealed record DatasetRequest(string Name, Split Split, ImageSize ImageSiz
             Patterns = dataset.Patterns,
             Validation = dataset.Validation,
             HoldsOut = dataset.HoldsOut,
+            SplitVersion = dataset.SplitVersion ?? SplitFields.FirstVersion,
             Flip = dataset.Flip && split == Split.Train,
         };
 }

@@ -346,11 +346,11 @@ public sealed class PythonReplica : Replica
     }
 
     /// <remarks>Only a recomputation gets here, with its own trial's checkpoint, after the code or the data have changed.</remarks>
-    protected override string TakeTensors(string folder, string origin)
+    protected override TakenState TakeTensors(string folder, string origin)
     {
         var manifest = CheckpointReader.ReadManifest(folder, trialHash: null, anyName: true).Manifest;
         LoadTensors(new(Path.GetDirectoryName(folder)!), folder, manifest, TrainingHistory.Empty);
-        return $"takes the state of step {manifest.Step}";
+        return new($"takes the state of step {manifest.Step}", IsWhole: true);
     }
 
     protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() => _state.Tensors.FetchFiles().Encode();

@@ -44,7 +44,7 @@ public static class SweepFileExtensions
         {
             using var reading = new ReadingScope(Report, _progressInterval, cancellationToken);
             using var snapshot = new FolderSnapshot();
-            var spec = ResolvedSpec.Of(HoldOut.Fill(Read(path), await FindStoredAsync(api, id)));
+            var (spec, chosen) = await ReadAsync(api, id, path);
             var files = new ClusterFiles(api, cancellationToken) { Report = Report };
             var upload = new SweepUpload(api, files, cancellationToken)
             {
@@ -54,7 +54,9 @@ public static class SweepFileExtensions
             try
             {
                 var sent = await upload.SendAsync(spec, await upload.ListUnseenFoldersAsync(spec.Given));
-                var sweep = await cluster.SubmitAsync(id, sent, cancellationToken);
+
+                // The server chooses these values again, for the checkpoint that it finds.
+                var sweep = await cluster.SubmitAsync(id, OpenFields.Without(sent, chosen), cancellationToken);
                 Array.ForEach(sweep.SubmitNotice.Split('\n'), Report);
                 return sweep;
             }
@@ -73,8 +75,12 @@ public static class SweepFileExtensions
         }
     }
 
-    /// <summary>Returns the spec of a sweep file, without its defaults.</summary>
-    private static SweepSpec Read(string path)
+    /// <summary>Returns the spec of a sweep file, and the fields that <see cref="OpenFields"/> has added. They decide which images are sent.</summary>
+    private static async Task<(ResolvedSpec Spec, IEnumerable<string> Chosen)> ReadAsync(
+        ClusterApi api,
+        string id,
+        string path
+    )
     {
         List<Finding> errors = [];
         if (SweepFileReader.ReadTree(path, errors) is not { } tree)
@@ -82,13 +88,28 @@ public static class SweepFileExtensions
             throw Refuse(path, errors);
         }
 
-        var file = SweepFileReader.Check(path, tree, errors, new Dictionary<string, string>(), isStored: false);
-        var code =
-            from one in UploadFields.ListCode(file.Resolved.Given)
+        // A file may be valid only with the values that it inherits.
+        var file = Check(tree);
+        var given = file.Resolved.Given;
+        List<Finding> code =
+        [
+            .. from one in UploadFields.ListCode(given)
             let error = new Violation(one.Field, "is code in Python, which only divco submit can pack and send")
-            select SweepFileReader.Locate(error, file.Places);
-        errors = [.. file.Errors, .. code];
-        return errors.Count == 0 ? file.Resolved.Given : throw Refuse(path, errors);
+            select SweepFileReader.Locate(error, file.Places),
+        ];
+        if (code.Count > 0 || (file.Errors.Count > 0 && given.Trial is not { HasStartFrom: true }))
+        {
+            throw Refuse(path, file.Errors.Concat(code));
+        }
+
+        var values = await FindStoredAsync(api, id) is { } stored
+            ? OpenFields.ChooseForStored(given, stored, wasGiven: _ => false)
+            : OpenFields.ChooseForNew(given, await SourceSettings.TryFindAsync(api, given));
+        var filled = Check(SweepFileReader.Fill(tree, values));
+        return filled.Errors.Count == 0 ? (filled.Resolved, values.Keys) : throw Refuse(path, filled.Errors);
+
+        CheckedSpec Check(YamlTree content) =>
+            SweepFileReader.Check(path, content, errors, new Dictionary<string, string>(), isStored: false);
     }
 
     private static ClientException Refuse(string path, IEnumerable<Finding> errors)
@@ -100,7 +121,7 @@ public static class SweepFileExtensions
         return new(StatusCode.InvalidArgument, string.Join('\n', lines));
     }
 
-    /// <summary>Returns the spec of the sweep with this id, which keeps its validation split. Null if there is none.</summary>
+    /// <summary>Returns the spec of the sweep with this id, which keeps its settings. Null if there is none.</summary>
     private static async Task<SweepSpec?> FindStoredAsync(ClusterApi api, string id)
     {
         try

@@ -99,14 +99,6 @@ public sealed class FirstDayTests : IDisposable
     }
 
     [Theory]
-    [InlineData(0, false, 99)]
-    [InlineData(0.1, false, 50, 50)]
-    [InlineData(0, true, 50, 500)]
-    [InlineData(0.02, false, 25_000, 25_000)]
-    public void Init_holds_out_10_to_1000_images(double share, bool areDomains, params int[] images) =>
-        Assert.Equal(share, (double)HeldOutShare.Choose(images, areDomains));
-
-    [Theory]
     [InlineData(200, "augment: true")]
     [InlineData(50_000, "augment: false", "r1: 0.02")]
     public void Few_images_are_augmented_and_many_get_a_penalty(int images, params string[] expected)

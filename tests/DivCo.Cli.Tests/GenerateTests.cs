@@ -52,6 +52,14 @@ public sealed class GenerateTests : IDisposable
         Assert.Mentions(await Refuse(2, other, "--latents", file), "--latents", "7]", "[20, 100]");
 
         var bytes = File.ReadAllBytes(file);
+        var header =
+            """{"__metadata__": {"format": "pt"}, "z": {"shape": [20, 100], "dtype": "F32", "data_offsets": [0, 8000]}}"""u8;
+        File.WriteAllBytes(
+            At("foreign"),
+            [.. BitConverter.GetBytes((long)header.Length), .. header, .. bytes[^8000..]]
+        );
+        Assert.Equal(Latents(drawn), ImageWriter.ReadLatents(At("foreign"), 100, 20).SelectMany(row => row));
+
         File.WriteAllBytes(file, [.. bytes[..^4], .. BitConverter.GetBytes(float.NaN)]);
         Assert.Mentions(await Refuse(2, checkpoint, "--latents", file), "--latents", "row 19", "NaN");
         File.WriteAllBytes(file, [0x93, .. "NUMPY"u8, 1, 0, .. bytes]);

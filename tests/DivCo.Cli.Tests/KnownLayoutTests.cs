@@ -42,8 +42,8 @@ public sealed class KnownLayoutTests : IDisposable
         "horse2zebra",
         "unpaired",
         "A=trainA/n02381460_100#.jpg;B=trainB/n02391049_1#.jpg",
-        "A=testA/n02381460_#0.jpg;B=testB/n02391049_#00.jpg",
-        ""
+        "",
+        "testA/n02381460_#0.jpg;testB/n02391049_#00.jpg"
     )]
     [InlineData(
         "monet2photo from Kaggle",
@@ -165,7 +165,10 @@ public sealed class KnownLayoutTests : IDisposable
         var call = await Divco.RunAsync(["init", root, "--file", sweep, .. words[3..]]);
         Assert.True(call.Code == 0, call.Error);
         Assert.True(File.Exists(_folder.File("sweep-preview.png")));
-        var trial = SweepDefaults.Resolve(SweepFile.Read(sweep).Resolved.Complete, []);
+        var trial = SweepDefaults.Resolve(
+            ResolvedSpec.Of(OpenFields.FillNew(SweepFile.Read(sweep).Spec, source: null)).Complete,
+            []
+        );
         Assert.Equal(task, trial.Task);
 
         var tree = new FolderTree(root);

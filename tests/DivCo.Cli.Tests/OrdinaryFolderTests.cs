@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using DivCo.Cli.Spec;
 using DivCo.Sweeps.Settings;
 
@@ -24,6 +25,18 @@ public sealed class OrdinaryFolderTests : IDisposable
         Assert.Equal((1, 3), (model.InputChannels, model.Channels));
     }
 
+    [Fact]
+    public async Task Init_mirrors_no_photo_and_asks_for_that_in_a_comment()
+    {
+        Add("1.png", "2.png");
+        var sweep = _folder.File("sweep.yaml");
+        await Divco.RunAsync("init", Photos, "--images", "*", "--file", sweep);
+        Assert.False(SweepFile.Read(sweep).Resolved.Complete.Trial.Dataset.Flip);
+
+        var text = await File.ReadAllTextAsync(sweep, TestContext.Current.CancellationToken);
+        Assert.True(SweepFile.Parse(sweep, text.Replace("# flip", "flip")).Spec.Trial.Dataset.Flip);
+    }
+
     [Theory]
     [InlineData("task: paired, model: {architecture: modulated_unet}", "model.input_channels: 1")]
     [InlineData("task: paired, model: {architecture: modulated_unet, input_channels: 3}", "model.input_channels: 1")]
@@ -48,6 +61,54 @@ public sealed class OrdinaryFolderTests : IDisposable
         Assert.True(call.Code == code, call.Error);
         Assert.Contains(@"a\nforged", call.Out + call.Error, StringComparison.Ordinal);
         Assert.DoesNotMatch(@"\n\s*forged", call.Out + call.Error);
+    }
+
+    [Theory]
+    [InlineData("", "[1, 2]", 2)]
+    [InlineData("validation: 0.1", "[1, 2]", 2)]
+    [InlineData("images: '{a|b}/*'", "[1, 2]", 2)]
+    [InlineData("validation: 0.5", "[1, 2]", 0)]
+    [InlineData("validation: 0", "[1, 2]", 0)]
+    [InlineData("", "[1]", 0)]
+    public async Task A_search_needs_ten_validation_images_unless_it_asks_for_none(string split, string taus, int code)
+    {
+        Add([.. Enumerable.Range(0, 20).Select(number => $"{(number < 16 ? "a" : "b")}/{number}.png")]);
+        var call = await Validate(split, $"model: {{width: 1, image_size: 8}}, parameters.tau: {taus}");
+        Assert.True(call.Code == code, call.Error);
+        Assert.Equal(code != 0, call.Error.Contains("dataset.validation: 0", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Test_images_are_left_out_and_a_sweep_on_all_images_says_what_it_measures_on()
+    {
+        Add("train/1.png", "train/2.png", "test/3.png");
+        var call = await Validate("validation: 0", "model: {width: 1, image_size: 8}");
+        Assert.Mentions(call.Out, "2 images to train on", "1 image of the test set", "metrics", "training images");
+    }
+
+    [Theory]
+    [InlineData("images: '{class}/*'", 2)]
+    [InlineData("", 2)]
+    [InlineData("images: 'tea/*'", 0)]
+    public async Task A_folder_with_a_name_in_Latin_1_gets_the_advice_and_leaves_its_parent_readable(
+        string pattern,
+        int code
+    )
+    {
+        Add("tea/1.png", "tea/2.png");
+        const string Name = @"""$(printf 'caf\351')""";
+        await Shell($"cp -r tea {Name}");
+        var call = await Validate(pattern, "model: {width: 1, image_size: 8}");
+        await Shell($"rm -r {Name}"); // .NET can't delete it either
+
+        Assert.True(call.Code == code, call.Error);
+        Assert.Mentions(call.Out + call.Error, "UTF-8");
+
+        async Task Shell(string command)
+        {
+            using var shell = Process.Start(new ProcessStartInfo("sh", ["-c", command]) { WorkingDirectory = Photos })!;
+            await shell.WaitForExitAsync(TestContext.Current.CancellationToken);
+        }
     }
 
     private Task<Divco> Validate(string patterns, string settings)

@@ -43,7 +43,7 @@ public sealed class OwnImagesTests : IDisposable
             "72 x 36",
             "64 x 32",
             "dataset.load_size: [32, 64]",
-            "dataset.flip: false",
+            "dataset.flip: true",
             "0 to 255"
         );
     }
@@ -62,7 +62,7 @@ public sealed class OwnImagesTests : IDisposable
         );
         Assert.Equal(List(0, 1, 7, 9), trial.Dataset.InputLabelMap);
         Assert.Equal(
-            ("none", true, false, trial.Model.ImageSize),
+            ("none", false, false, trial.Model.ImageSize),
             (trial.Dataset.Crop, trial.Dataset.HasFlip, trial.Dataset.Flip, trial.Dataset.LoadSize)
         );
 

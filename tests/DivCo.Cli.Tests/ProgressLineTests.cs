@@ -65,6 +65,16 @@ public sealed class ProgressLineTests
     }
 
     [Fact]
+    public void A_line_names_the_step_of_the_goals_value()
+    {
+        _sweep.Status.State = State.Running;
+        _sweep.Spec.Goal.Add(new Metric { Name = "image_distance" });
+        First.BestStep = 10;
+        var lines = new SweepLines(_time, isBrief: true).Take(_sweep);
+        Assert.Mentions(lines[1].Text, "step 30/40", "image_distance 2 at step 10");
+    }
+
+    [Fact]
     public void A_hundred_values_of_a_loop_give_a_short_line_that_ends_with_the_speed()
     {
         _sweep.Status.State = State.Running;

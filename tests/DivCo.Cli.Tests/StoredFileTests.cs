@@ -135,11 +135,12 @@ public sealed class StoredFileTests : IDisposable
             Patterns = new("*", "a/*", "b/*", "right"),
             Validation = 0.1,
             HoldsOut = true,
+            SplitVersion = 2,
         };
         Assert.Equal(Plain, PackKey.For(Request with { Path = "/a", Flip = true }));
         Assert.Equal(
             "split=test task=paired image_size=32x64 channels=2 input_channels=1 load_size=40x80 crop=false patches=true "
-                + """format=[1,"uint8",null,["0","7"]] input_format=[4,"uint8",null,null] images="*" input="a/*" target="b/*" input_half=right held_out=0.1 hold_out=true""",
+                + """format=[1,"uint8",null,["0","7"]] input_format=[4,"uint8",null,null] images="*" input="a/*" target="b/*" input_half=right held_out=0.1 hold_out=true split_version=2""",
             PackKey.For(full)
         );
         var entry = JsonNode.Parse(File.ReadAllText(Upload(shade: 0).List))![Plain]!.AsObject();

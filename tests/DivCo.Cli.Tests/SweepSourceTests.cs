@@ -129,8 +129,8 @@ public sealed class SweepSourceTests : IDisposable
         var written = SweepFile.Read(At("init.yaml")).Spec;
         var suggested = (await Resolve(photos, Classes)).Spec;
 
-        // A sweep gets this default when it begins, whatever its source.
-        written.Trial.Dataset.HoldOut = true;
+        // A sweep gets these defaults when it begins, whatever its source.
+        written = OpenFields.FillNew(written, source: null);
 
         // Only init counts this machine's devices.
         written.Trial.Shards.Data = 2;
@@ -154,6 +154,22 @@ public sealed class SweepSourceTests : IDisposable
 
         var unfit = await Resolve(photos, Classes, "diversity_loss=none", "negatives=4");
         Assert.Equal("trial.negatives", Assert.Single(unfit.Errors).Field);
+    }
+
+    [Fact]
+    public async Task A_repeated_call_keeps_what_an_earlier_release_has_suggested_for_a_folder()
+    {
+        Photos.Write(At("photos/train"));
+        Photos.Write(At("photos/test"));
+        var source = await Open(At("photos"), Classes);
+        var today = source.Resolve();
+        Assert.Null(today.Spec.Trial.Evaluation);
+
+        var stored = OpenFields.Without(today.Resolved.Complete, [SplitFields.Version]);
+        stored.Trial.Dataset.Flip = true;
+        var kept = source.Continuing(new(new() { Spec = stored }, CallObserver.Observe(today))).Resolve().Spec.Trial;
+        Assert.Equal((true, true, false), (kept.Dataset.Flip, kept.Dataset.HoldOut, kept.Dataset.HasSplitVersion));
+        Assert.NotNull(kept.Evaluation);
     }
 
     [Theory]

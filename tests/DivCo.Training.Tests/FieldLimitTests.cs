@@ -79,7 +79,7 @@ public sealed class FieldLimitTests
             CountWeights
         ),
         ["load size"] = (
-            "trial.dataset.load_size trial.dataset.validation",
+            "trial.dataset.load_size trial.dataset.validation trial.dataset.split_version",
             "dataset.name=image-folder dataset.path=images",
             ReadImages
         ),

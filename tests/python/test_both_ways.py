@@ -58,7 +58,7 @@ def draw_images(count, seed):
     return (noise + 150 * labels.view(-1, 1, 1)).byte(), labels
 
 
-SPLITS = {"train": draw_images(32, seed=0), "test": draw_images(40, seed=1)}
+SPLITS = {"train": draw_images(32, seed=0), "val": draw_images(40, seed=1)}
 
 
 def write_images():

@@ -164,6 +164,14 @@ class TestSources:
         words = find_command(divco.run, "train.py:main", spec="sweep.yaml")
         assert words[:4] == ["run", str(folder / "sweep.yaml"), "--set", 'module="train.py:main"']
 
+    def test_a_trial_trains_on_in_its_own_results_folder(self, folder):
+        sweep = divco.Sweep._of_started(folder / "elsewhere/search", None, None, progress=False)
+        status = {"id": "search/3", "state": "STATE_SUCCEEDED", "reason": "", "step": 2}
+        trial = divco.Trial(sweep, status | {"metrics": {}, "parameters": {}})
+        words = find_command(divco.run, spec=trial, steps=8)
+        assert words[:4] == ["run", "search/3@last", "--set", "steps=8"]
+        assert read_option(words, "--results") == str(folder / "elsewhere")
+
     def test_data_from_python_travel_with_main(self):
         plain, first, second = (find_command(divco.run, main, data=data) for data in (None, [1, 2], [1, 3]))
         assert plain[1] == first[1]

@@ -157,19 +157,19 @@ class TestFirstHour(Guide):
     @pytest.mark.release
     def test_pairs_that_are_larger_than_the_model_are_translated_as_well_as_in_the_training(self):
         write_discs(self.folder / "pairs/train", range(64), size=256)
-        write_discs(self.folder / "pairs/test", range(64, 76), size=256)
+        write_discs(self.folder / "pairs/val", range(64, 76), size=256)
         self.execute(find_program(), "init", "pairs", "--task", "paired")
         self.execute(find_program(), "run", "pairs.yaml", "--id", "discs", "--set", "steps=250")
-        self.execute(find_program(), "generate", "discs/0", "--input", "pairs/test/A", "--output-dir", "new")
+        self.execute(find_program(), "generate", "discs/0", "--input", "pairs/val/A", "--output-dir", "new")
 
         def read(folder):
             files = [self.folder / folder / f"{number}.png" for number in range(64, 76)]
             return numpy.array([PIL.Image.open(file).resize((64, 64), PIL.Image.BOX) for file in files], float)
 
         # At the scale of the files, the model would only recolour the outlines.
-        is_disc = read("pairs/test/B")[..., 1] < 10
+        is_disc = read("pairs/val/B")[..., 1] < 10
         error, of_inputs = (
-            abs(read(folder) - read("pairs/test/B"))[is_disc].mean() for folder in ("new", "pairs/test/A")
+            abs(read(folder) - read("pairs/val/B"))[is_disc].mean() for folder in ("new", "pairs/val/A")
         )
         assert error < of_inputs / 4
 

@@ -37,17 +37,18 @@ LOOP = {"steps": 2, "batch_size": 4, "shards.data": 1}
 TRIAL = LOOP | {"model.channels": 1, "model.image_size": SIDE}
 CLASSES = TRIAL | {"model.width": 2, "model.latent_dim": 4, "model.feature_dim": 4, "negatives": 2, "contrast_every": 1}
 MODES = CLASSES | {"dataset.name": "modes"}
-FOLDER = CLASSES | {"task": "class_conditional", "dataset.name": "image-folder"}
+SMALL_FOLDER = {"dataset.name": "image-folder", "dataset.validation": 0}
+FOLDER = CLASSES | {"task": "class_conditional", **SMALL_FOLDER}
 DOMAINS = TRIAL | {
     "task": "unpaired",
-    "dataset.name": "image-folder",
+    **SMALL_FOLDER,
     "batch_size": 1,
     "model.width": 2,
     "diversity_loss": "none",
 }
 PAIRS = TRIAL | {
     "task": "paired",
-    "dataset.name": "image-folder",
+    **SMALL_FOLDER,
     "batch_size": 2,
     "model.width": 2,
     "diversity_loss": "none",
@@ -179,7 +180,7 @@ class Case:
 PHOTOS = Case("dataset.path", "photos", images("cats", "dogs", changed={"dogs": 9}), FOLDER)
 TWO_DOMAINS = Case("dataset.path", "domains", images("trainA", "trainB", changed={"trainB": 9}), DOMAINS)
 STEP = Case("module", "own.py", write_step, LOOP, suffix=":main")
-SPLIT = images("train/cats", "train/dogs", "test/cats", "test/dogs", count=20, changed={"test/dogs": 999})
+SPLIT = images("train/cats", "train/dogs", "val/cats", "val/dogs", count=20, changed={"val/dogs": 999})
 
 CASES = {
     "image": PHOTOS,
@@ -203,6 +204,7 @@ CASES = {
 OTHER_FIELDS = {
     "start_from": "has tests of its own",
     "origin": "is a hash",
+    "inherited": "names fields",
     "model.assembly": "is a hash",
     "model.generator": "is a class in that assembly",
     "model.discriminator": "is a class in that assembly",

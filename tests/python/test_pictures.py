@@ -37,7 +37,7 @@ def paint(draws_until=4):
 
 def write_photos(folder):
     """Writes pairs of different sizes."""
-    for split, count in {"train": 6, "test": 5}.items():
+    for split, count in {"train": 6, "val": 5}.items():
         for side in "AB":
             pathlib.Path(folder, split + side).mkdir(parents=True)
             for number in range(count):
@@ -128,5 +128,5 @@ def test_a_built_in_task_on_patches_validates_on_crops_and_translates_whole_imag
     assert answer["figures"]["image_distance"] == best.metrics["image_distance"]
     assert re.match(r"\d+ training images", answer["sets"][0]["against"])  # five are too few
 
-    best.generate("out", input="photos/testA")
+    best.generate("out", input="photos/valA")
     assert PIL.Image.open("out/photo0.png").size == (45, 50)

@@ -238,7 +238,7 @@ class TestTasks:
         assert_generator_is_trained(sweep.best)
 
     def test_pairs_with_an_own_metric_as_the_goal(self, capsys):
-        pairs = write_images("pairs", "trainA", "trainB", "testA", "testB")
+        pairs = write_images("pairs", "trainA", "trainB", "valA", "valB")
         sweep = divco.run(
             data=pairs,
             task="paired",

@@ -324,9 +324,3 @@ class TestOnServer:
             run(data="there/photos", **call, resume=first.id)
         kept = run(data="there/photos", **call, resume=first.id, inexact=True)[0].best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (weights, [2], True)
-
-        # With a hundred images, divco suggests a validation split.
-        for number in range(100):
-            draw(f"there/photos/cats/more-{number}.png", number)
-        with pytest.raises(divco.InputError, match="(?s)dataset.validation.*another id"):
-            run(data="there/photos", **call, resume=first.id)

@@ -68,7 +68,7 @@ internal sealed class RunCommand(
         }
 
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel, half => half.PrepareCheck(Instructions));
-        source = await new SweepFinder(source, sweeps, terminal, cancel).KeepSplitAsync();
+        source = await new SweepFinder(source, sweeps, terminal, cancel).KeepChoicesAsync();
         var results = new ResultsLayout(Path.GetFullPath(Options.Results));
         var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
         var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);

@@ -19,16 +19,10 @@ internal static class SweepCommands
     public static async Task SubmitAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
-        var file = source.Resolve();
-        var check = new CodeCheck(terminal, cancel);
-        file = await check.ObserveAsync(file);
-        SpecInput.Read(file, terminal);
         using var connection = NearestServer.Connect(arguments, cancel);
-        source = await new SweepFinder(source, connection, terminal, cancel).KeepSplitAsync();
-        if (source.Continued is { Trial.Dataset.HoldOut: false })
-        {
-            file = await check.ObserveAsync(source.Resolve());
-        }
+        source = await new SweepFinder(source, connection, terminal, cancel).KeepChoicesAsync();
+        var file = await new CodeCheck(terminal, cancel).ObserveAsync(source.Resolve());
+        SpecInput.Read(file, terminal);
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
         var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);

@@ -52,7 +52,7 @@ internal static class Arguments
     public static readonly Argument<string> Source = new("file")
     {
         Description =
-            "Sweep file (YAML); or a folder of images, with the settings of divco init; or fields in braces, such as '{dataset: {name: modes}}'",
+            "Sweep file (YAML); or a folder of images, with the settings of divco init; or fields in braces, such as '{dataset: {name: modes}}'; or a trial such as photos/3, to train it longer with --set steps=N",
     };
 
     public static readonly Option<string?> InputHalf = new Option<string?>("--input-half")

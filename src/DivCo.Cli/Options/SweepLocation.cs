@@ -16,7 +16,7 @@ internal static class SweepLocation
 
         return arguments.IsGiven(Arguments.Server)
             ? NextCommands.ForServer(arguments.GetValue(Arguments.Server)!)
-            : new();
+            : new() { Results = Arguments.NamesServer(arguments) ? null : Arguments.UsualResults };
     }
 
     /// <summary>Returns the commands for a results folder, even if a server is set.</summary>
@@ -24,6 +24,6 @@ internal static class SweepLocation
     {
         var results = Path.GetFullPath(folder);
         var isDefault = results == Path.GetFullPath(Arguments.UsualResults) && !Arguments.NamesServer(arguments);
-        return new(isDefault ? "" : $" --results {Display.QuotePath(results)}");
+        return new(isDefault ? "" : $" --results {Display.QuotePath(results)}") { Results = results };
     }
 }

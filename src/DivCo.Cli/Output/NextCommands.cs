@@ -8,12 +8,25 @@ namespace DivCo.Cli.Output;
 /// <param name="place">The options that name a results folder or a server, with a space in front. Empty if the defaults do.</param>
 internal sealed class NextCommands(string place = "")
 {
+    /// <summary>The folder in which <c>divco run</c> would train with these options. Null if they name a server.</summary>
+    public string? Results { get; init; }
+
     public static NextCommands ForServer(Uri server) => new($" --server {ShellText.Quote($"{server}")}");
 
     /// <param name="words">The command and its arguments, such as "get photos".</param>
     public string Format(string words) => $"{Display.Program} {words}{place}";
 
     public string Confirm(Sweep sweep) => Format($"extend {sweep.Id} --confirm");
+
+    /// <summary>Returns the command that starts the <see cref="FinalSweep"/> of a trial.</summary>
+    public string TrainLonger(Sweep sweep, Trial trial, int steps)
+    {
+        var isHere = Results is not null && Directory.Exists(new ResultsLayout(Results).GetSweep(sweep.Id).Root);
+
+        // A folder of images with that name would come first.
+        var address = Path.Exists(trial.Id) ? CheckpointAddress.CompleteStart(trial.Id) : trial.Id;
+        return Format($"{(isHere ? "run" : "submit")} {address} --set steps={steps}");
+    }
 
     /// <summary>Returns the command that puts a sweep's best model to use.</summary>
     public string Use(Sweep sweep) => sweep.IsOnThisMachine() ? UseAt(sweep.Id, sweep) : Format($"download {sweep.Id}");

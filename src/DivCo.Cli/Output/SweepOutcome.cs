@@ -110,6 +110,11 @@ internal static class SweepOutcome
             yield return $"Test it:  {commands.Confirm(sweep)}";
         }
 
+        if (best is not null && FinalSweep.SuggestSteps(sweep, best) is { } steps)
+        {
+            yield return $"Train on: {commands.TrainLonger(sweep, best, steps)}";
+        }
+
         if (best is not null && sweep.Status.State == State.Succeeded)
         {
             yield return $"Next:     {commands.Use(sweep)}";

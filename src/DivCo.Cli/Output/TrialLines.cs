@@ -199,11 +199,14 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
             return null;
         }
 
-        var headline = TakeState(trial, trial.State, trial.Reason) + DescribeGoal(trial, spec);
+        var goal = DescribeGoal(trial, spec);
+        var isEarlier = goal != "" && trial.HasBestStep && trial.BestStep < trial.Step;
+        var origin = isEarlier ? NameStepOfValue(trial, spec) : "";
+        var headline = TakeState(trial, trial.State, trial.Reason) + goal + origin;
         return showsDetails ? string.Join('\n', [headline, .. trial.Reason.Split('\n').Skip(1)]) : headline;
     }
 
-    /// <summary>Returns the goal's latest value. Empty if the trial has none, or if the lines of its checkpoints show it.</summary>
+    /// <summary>Returns the trial's value of the goal. Empty if the trial has none, or if the lines of its checkpoints show it.</summary>
     private string DescribeGoal(Trial trial, SweepSpec? spec) =>
         isBrief && trial.HasValue && spec?.Goal.FirstOrDefault() is { } goal
             ? $"; {goal.Name} {Terminal.FormatNumber(trial.Value)}"
@@ -228,11 +231,19 @@ internal sealed class TrialLines(TimeProvider time, bool isBrief)
         var metrics = FormatValues([.. names], trial.Metrics, way);
         var left = Display.EstimateTimeLeft(trial, spec) is { } time ? $" eta {Display.Format(time)}" : "";
         var goal = DescribeGoal(trial, spec);
-        var isValidated = trial.ValidationMetrics.Contains(spec?.Goal.FirstOrDefault()?.Name ?? "");
-        var source = isValidated ? "validation" : "checkpoint";
-        var origin = goal == "" ? "" : $" at the last {source}";
+        var origin = goal == "" ? "" : NameStepOfValue(trial, spec);
         return $"step {trial.Step}/{trial.Steps}{metrics}{left}{goal}{origin}";
     }
+
+    /// <summary>A loop may validate between its checkpoints, so only its best step is known.</summary>
+    private static string NameStepOfValue(Trial trial, SweepSpec? spec) =>
+        trial switch
+        {
+            { HasBestStep: true } => $" at step {trial.BestStep}",
+            _ when trial.ValidationMetrics.Contains(spec!.Goal[0].Name) => " at the last validation",
+            { Checkpoint.Step: var step } => $" at step {step}",
+            _ => "",
+        };
 
     private static string FormatMetrics(Trial trial, TrainingWay way)
     {

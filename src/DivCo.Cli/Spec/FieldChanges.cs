@@ -46,6 +46,10 @@ internal static class FieldChanges
             : throw new CommandException(ExitCode.Usage, [.. errors]);
     }
 
+    /// <summary>Returns the changes that set all fields of a sweep file that divco has written.</summary>
+    public static YamlTree ParseFile(string text) =>
+        SweepFileReader.ParseTree(text, errors: [])!.MoveTo(Place.Argument);
+
     /// <summary>Returns the change that sets a field to a text.</summary>
     public static YamlTree Create(string field, string text) =>
         Create(field, new YamlTree.Scalar(Place.Argument, text, IsUnquoted: false));

@@ -59,6 +59,10 @@ internal sealed record SweepDraft(string Path, YamlTree? Given, IReadOnlyList<Fi
         return this with { Suggested = trial.NestIn(TrialKeys("")).MoveTo(Place.Suggestion) };
     }
 
+    /// <summary>Returns a copy with values of <see cref="OpenFields"/>. They replace suggestions, as the user's own would.</summary>
+    public SweepDraft Fill(IReadOnlyDictionary<string, object> values) =>
+        Given is null ? this : this with { Given = SweepFileReader.Fill(Given, values) };
+
     /// <summary>Returns a copy that names a step by its bundle. The field keeps its place in the file.</summary>
     public SweepDraft ReplaceStep(string step, string packed) =>
         this with

@@ -73,6 +73,13 @@ public static class Safetensors
     /// <param name="anyType">True to accept tensors of other types than float32.</param>
     public static IReadOnlyList<SafetensorsHeader.Entry> ReadHeader(Stream source, long length, bool anyType = false)
     {
+        byte[] header = ReadHeaderBytes(source, length, SafetensorsHeader.MaxBytes);
+        return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length, anyType);
+    }
+
+    /// <summary>Returns the JSON of a header as it is.</summary>
+    internal static byte[] ReadHeaderBytes(Stream source, long length, int mostBytes)
+    {
         if (length < LengthBytes)
         {
             throw new InvalidDataException(
@@ -83,16 +90,16 @@ public static class Safetensors
         Span<byte> prefix = stackalloc byte[LengthBytes];
         ReadExactly(source, prefix);
         ulong headerBytes = BinaryPrimitives.ReadUInt64LittleEndian(prefix);
-        if (headerBytes > SafetensorsHeader.MaxBytes || (long)headerBytes > length - LengthBytes)
+        if (headerBytes > (ulong)mostBytes || (long)headerBytes > length - LengthBytes)
         {
             throw new InvalidDataException(
-                $"header length is {headerBytes} bytes in a file of {length} bytes (at most {SafetensorsHeader.MaxBytes} are allowed)"
+                $"header length is {headerBytes} bytes in a file of {length} bytes (at most {mostBytes} are allowed)"
             );
         }
 
         byte[] header = new byte[headerBytes];
         ReadExactly(source, header);
-        return SafetensorsHeader.Decode(header, length - LengthBytes - header.Length, anyType);
+        return header;
     }
 
     public static void ReadValues(Stream source, Span<float> values)

@@ -196,7 +196,7 @@ public static class SafetensorsHeader
             : entry;
     }
 
-    private sealed record JsonEntry(
+    internal sealed record JsonEntry(
         [property: JsonPropertyName("dtype")] string Dtype,
         [property: JsonPropertyName("shape")] long[] Shape,
         [property: JsonPropertyName("data_offsets")] long[] DataOffsets

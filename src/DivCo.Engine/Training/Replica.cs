@@ -206,11 +206,11 @@ public abstract class Replica(TrainingConfig config) : IDisposable
         UnsavedTime = TimeSpan.Zero;
     }
 
-    /// <summary>Resets the replica to the start of a trial that continues from another one. Returns a message that says which tensors it took.</summary>
+    /// <summary>Resets the replica to the start of a trial that continues from another one.</summary>
     /// <param name="origin">The trial's <c>origin</c>, which the checkpoint in <paramref name="folder"/> must match.</param>
     /// <exception cref="CheckpointException">The checkpoint can't be read. The replica must be discarded.</exception>
     /// <exception cref="TrainingConfigException">The networks have nothing in common with those of the checkpoint.</exception>
-    public string StartFrom(string folder, string origin)
+    public TakenState StartFrom(string folder, string origin)
     {
         Reset();
         return TakeTensors(folder, origin);
@@ -363,7 +363,7 @@ public abstract class Replica(TrainingConfig config) : IDisposable
 
     /// <summary>Takes the tensors of another trial into the initial state.</summary>
     /// <inheritdoc cref="StartFrom"/>
-    protected abstract string TakeTensors(string folder, string origin);
+    protected abstract TakenState TakeTensors(string folder, string origin);
 
     protected abstract IEnumerable<ReadOnlyMemory<byte>> EncodeTensors();
 

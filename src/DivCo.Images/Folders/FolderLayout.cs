@@ -22,7 +22,16 @@ internal sealed record FolderLayout(IReadOnlyList<FolderPart> Parts)
     /// <exception cref="DatasetException">The folder doesn't fit the task or the patterns. The message says what it has.</exception>
     public static FolderLayout Read(FolderTree root, DatasetRequest request) =>
         FolderSnapshot.GetOrRead(
-            (root, request.Kind, request.Split, request.Validation, request.HoldsOut, request.Patterns, request.Reader),
+            (
+                root,
+                request.Kind,
+                request.Split,
+                request.Validation,
+                request.HoldsOut,
+                request.SplitVersion,
+                request.Patterns,
+                request.Reader
+            ),
             () =>
                 request switch
                 {
@@ -70,7 +79,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
         if (request.Split == Split.Test && !patterns.List().Any(setting => FilePattern.HasSplits(setting.Value)))
         {
             throw new DatasetException(
-                $"dataset.path: {root.Path} has no validation images; add a folder test (or testA and testB), name them with {{train|val}} in the patterns, or set dataset.validation."
+                $"dataset.path: {root.Path} has no validation images; add a folder val (or valA and valB), name them with {{train|val}} in the patterns, or set dataset.validation."
             )
             {
                 IsWithoutTestImages = true,
@@ -112,7 +121,7 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
 
     private ImagePatterns FindUsualPatterns()
     {
-        if (UsualFolders.Find(root, Kind, request.Patterns.InputHalf) is { } usual)
+        if (new UsualFolders(root, request.HasFirstSplit).Find(Kind, request.Patterns.InputHalf) is { } usual)
         {
             return usual;
         }
@@ -147,6 +156,17 @@ internal sealed class LayoutReader(FolderTree root, DatasetRequest request)
             throw new DatasetException(
                 $"{field}: no image matches {pattern.Text}; a pattern names files, relative to the data set's folder.\n{FolderSummary.Describe(root)}"
             );
+        }
+
+        if (!request.HasFirstSplit && !TestFolders.AreNamedBy(pattern))
+        {
+            files.RemoveAll(file => TestFolders.Contain(root.NameOf(file.Path)));
+            if (files.Count == 0)
+            {
+                throw new DatasetException(
+                    $"{field}: {pattern.Text} only matches test images; to use them, write the name of their folder into the pattern."
+                );
+            }
         }
 
         if (request.Split == Split.Train && FilePattern.HasSplits(text))

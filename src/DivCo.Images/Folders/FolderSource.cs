@@ -67,7 +67,8 @@ internal sealed class FolderSource : CachedSource
         }
         + string.Concat(Request.Patterns.List().Select(setting => $", {setting.Field}: {setting.Value}"))
         + (Request.Validation > 0 ? $", validation: {Request.Validation}" : "")
-        + (Request.HoldsOut ? ", hold_out" : "");
+        + (Request.HoldsOut ? ", hold_out" : "")
+        + (Request.HasFirstSplit ? "" : $", split_version: {Request.SplitVersion}");
 
     public override long Bytes =>
         _bytes ??= _form.Size is { } size

@@ -45,6 +45,8 @@ internal static partial class FolderSummary
             lines.Add($"{all.Skip(MostShapes).Sum(shape => shape.Files.Count), 8}  others");
         }
 
+        var faulty = root.WithSubfolders().Where(folder => folder.Fault is not null);
+        lines.AddRange(faulty.Take(1).Select(folder => $"{folder.Path} {folder.Fault}."));
         return string.Join('\n', lines.Select(HiddenCharacters.EscapeInLine));
     }
 

@@ -71,7 +71,7 @@ internal sealed class FolderTree(string path)
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            var advice = path.Contains('\uFFFD')
+            var advice = FileKinds.HasBrokenName(path)
                 ? "its name isn't UTF-8; rename it, for example with convmv"
                 : $"{e.Message} Check its permissions";
             return new Names([], [], [], $"cannot be read: {advice}");
@@ -79,8 +79,10 @@ internal sealed class FolderTree(string path)
     }
 
     /// <summary>Returns true if a folder is a link to one of its parent folders. Following the link would only find the same images again.</summary>
+    /// <remarks>A folder whose name isn't UTF-8 can't be found again. That is its own fault, and not its parent's.</remarks>
     private static bool LeadsUp(string folder) =>
-        Directory.ResolveLinkTarget(folder, returnFinalTarget: true) is { FullName: var target }
+        Directory.Exists(folder)
+        && Directory.ResolveLinkTarget(folder, returnFinalTarget: true) is { FullName: var target }
         && folder.StartsWith($"{System.IO.Path.TrimEndingDirectorySeparator(target)}/", StringComparison.Ordinal);
 
     private sealed record Names(
@@ -135,6 +137,9 @@ internal static class FileKinds
         var name = Path.GetFileName(path);
         return name.StartsWith('.') || _systemFiles.Contains(name.ToLowerInvariant());
     }
+
+    /// <summary>Returns true if a path had bytes that aren't UTF-8. .NET has replaced them, so it can't open the path.</summary>
+    public static bool HasBrokenName(string path) => path.Contains('\uFFFD');
 
     /// <summary>Returns true if a file is a placeholder for an image that iCloud hasn't downloaded yet.</summary>
     public static bool IsInCloud(string path) => EndingOf(path) == ".icloud";

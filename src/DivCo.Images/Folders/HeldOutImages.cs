@@ -1,12 +1,11 @@
-using System.Globalization;
 using System.IO.Hashing;
 using System.Text;
 
 namespace DivCo.Images.Folders;
 
 /// <summary>
-/// The split of <c>dataset.validation</c>. Each class or domain gives that share of its images, rounded down, so it always keeps one for training.
-/// A hash of their names chooses the images. So if a user adds images, nearly all others stay on their side.
+/// The split of <c>dataset.validation</c>. <see cref="HeldOutShare"/> says how many images each class or domain gives, and a hash of
+/// their names chooses them. So if a user adds images, nearly all others stay on their side.
 /// </summary>
 internal static class HeldOutImages
 {
@@ -19,16 +18,20 @@ internal static class HeldOutImages
         if (FolderLayout.FindTest(root, whole) is not null)
         {
             throw new DatasetException(
-                $"dataset.validation is {request.Validation}, but {root.Path} already has validation images; remove the field to use them."
+                $"dataset.validation is {request.Validation}, but {root.Path} already has validation images; to use them, remove the field or set it to 0."
             );
         }
 
-        var parts = all.Parts.Select(part => Select(root, part, request)).Where(part => part.Files.Count > 0).ToList();
+        var counts = HeldOutShare.Divide(CountNames(all), request);
+        var parts = all
+            .Parts.Zip(counts, (part, count) => Select(root, part, count, request))
+            .Where(part => part.Files.Count > 0)
+            .ToList();
         var needed = request.Kind == DatasetKind.ImageDomains ? 2 : 1;
         if (parts.Count < needed)
         {
             throw new DatasetException(
-                $"dataset.validation: {request.Validation} of a class or domain of {root.Path} is less than one image; raise it, or add images."
+                $"dataset.validation: {request.Validation} sets no image of {root.Path} aside, or none of one domain; raise it, or add images."
             )
             {
                 IsWithoutTestImages = true,
@@ -49,11 +52,7 @@ internal static class HeldOutImages
         if (request.Validation == 0 && FolderLayout.FindTest(root, plain) is null)
         {
             var all = FolderLayout.Read(root, plain with { Split = Split.Train });
-            var counts = all.Parts.Select(part => ListNames(part).Distinct().Count()).ToList();
-            plain = plain with
-            {
-                Validation = (double)HeldOutShare.Choose(counts, request.Kind == DatasetKind.ImageDomains),
-            };
+            plain = plain with { Validation = HeldOutShare.Choose(CountNames(all), request) };
         }
 
         var layout = FolderLayout.Read(root, plain);
@@ -87,15 +86,13 @@ internal static class HeldOutImages
         return [.. part.Files.Select(file => sharesTargets ? file.Target! : file.Path)];
     }
 
-    private static FolderPart Select(FolderTree root, FolderPart part, DatasetRequest request)
+    private static List<(string Name, int Images)> CountNames(FolderLayout layout) =>
+        [.. layout.Parts.Select(part => (part.Name, ListNames(part).Distinct().Count()))];
+
+    private static FolderPart Select(FolderTree root, FolderPart part, int count, DatasetRequest request)
     {
         var ofFiles = ListNames(part);
-        var names = ofFiles.Distinct().ToList();
-
-        // In binary, 0.29 times 100 would be less than 29. A cast to decimal would keep that error.
-        var share = decimal.Parse($"{request.Validation:G15}", NumberStyles.Float);
-        var count = (int)(share * names.Count);
-        var heldOut = names.OrderBy(HashName).Take(count).ToHashSet();
+        var heldOut = ofFiles.Distinct().OrderBy(HashName).Take(count).ToHashSet();
         var isTest = request.Split == Split.Test;
         return part with { Files = [.. part.Files.Where((_, at) => heldOut.Contains(ofFiles[at]) == isTest)] };
 

@@ -10,6 +10,7 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
 {
     private const int MostExamples = 3;
     private const string Unmatched = "that no pattern matches";
+    private const string OfTest = "of the test set, which a sweep only uses if a pattern names it";
 
     public override string ToString() => $"{CountText.Format(Count, What)} {Reason}: {string.Join(", ", Examples)}";
 
@@ -39,10 +40,12 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
         return
         [
             .. from found in Below(root, taken, lone, entered)
-            group found by (found.What, found.Reason) into alike
+            group found by (found.What, Reason: IsOfTest(found) ? OfTest : found.Reason) into alike
             let places = alike.Select(found => Path.GetRelativePath(root.Path, found.Path)).ToList()
             select Create(alike.Key.What, alike.Key.Reason, places, alike.Sum(found => found.Count)),
         ];
+
+        bool IsOfTest(Found found) => found.Reason == Unmatched && TestFolders.Contain($"{root.NameOf(found.Path)}/");
     }
 
     private static IEnumerable<Found> Below(
@@ -96,7 +99,8 @@ public sealed record IgnoredFiles(int Count, string What, string Reason, IReadOn
     {
         if (folder.Fault is not null)
         {
-            return new Found(folder.Path, 1, "folder", "that can't be read");
+            var reason = FileKinds.HasBrokenName(folder.Name) ? "whose name isn't UTF-8" : "that can't be read";
+            return new Found(folder.Path, 1, "folder", reason);
         }
 
         var images = folder.WithSubfolders().Sum(one => one.Images.Count);

@@ -42,7 +42,8 @@ internal static class ImageDecoder
     /// <exception cref="InvalidDataException">The bytes aren't a usable image. The message says why.</exception>
     public static Pixels DecodeExactly(byte[] file, bool keepsAlpha, bool keepsIndices, ImageReader reader)
     {
-        using var codec = Open(file, reader);
+        var lean = LeanImage.Create(file, reader);
+        using var codec = Open(lean.Bytes, reader);
         if (
             codec.EncodedFormat != SKEncodedImageFormat.Png
             || file[PngColourType] switch
@@ -56,13 +57,13 @@ internal static class ImageDecoder
             return Decode(file, reader);
         }
 
-        var png = PngReader.TryDecode(file, out var read)
+        var png = PngReader.TryDecode(lean.Bytes, out var read)
             ? read
             : throw new InvalidDataException("is damaged or cut off");
         var samples = png.Pixels;
         var channels = png.SamplesPerPixel;
         var plane = png.Width * png.Height;
-        var origin = FindOrigin(codec, new MemoryStream(file), reader);
+        var origin = FindOrigin(codec, new MemoryStream(lean.Bytes), lean.Orientation, reader);
         var upright = new Upright(png.Width, png.Height, origin);
         var image = Pixels.Create(new(upright.Height, upright.Width), new(channels), i =>
             samples[(upright.FindStored(i % plane) * channels) + (i / plane)]
@@ -77,8 +78,9 @@ internal static class ImageDecoder
     public static Pixels Decode(byte[] file, ImageReader? reader = null, ArrayPool<byte>? pool = null)
     {
         reader ??= ImageReader.Latest;
+        (file, var inXmp) = LeanImage.Create(file, reader);
         using var codec = Open(file, reader);
-        var origin = FindOrigin(codec, new MemoryStream(file), reader);
+        var origin = FindOrigin(codec, new MemoryStream(file), inXmp, reader);
         if (codec.Info.Width * codec.Info.Height <= ManyPixels)
         {
             return ReadPixels(file, codec, origin, pool);
@@ -119,6 +121,14 @@ internal static class ImageDecoder
     /// </summary>
     public static (int Width, int Height)? SizeOf(string path, ImageReader reader)
     {
+        if (HasLongMetadata(path, reader))
+        {
+            var (bytes, inXmp) = LeanImage.Create(File.ReadAllBytes(path), reader);
+            using var data = SKData.CreateCopy(bytes);
+            using var ofLean = SKCodec.Create(data);
+            return ofLean is null ? null : Measure(ofLean, new MemoryStream(bytes), inXmp);
+        }
+
         using var codec = SKCodec.Create(path);
         if (codec is null)
         {
@@ -126,8 +136,17 @@ internal static class ImageDecoder
         }
 
         using var file = File.OpenRead(path);
-        var upright = new Upright(codec.Info.Width, codec.Info.Height, FindOrigin(codec, file, reader));
-        return (upright.Width, upright.Height);
+        return Measure(codec, file, inXmp: null);
+
+        (int, int) Measure(SKCodec header, Stream content, SKEncodedOrigin? inXmp)
+        {
+            var upright = new Upright(
+                header.Info.Width,
+                header.Info.Height,
+                FindOrigin(header, content, inXmp, reader)
+            );
+            return (upright.Width, upright.Height);
+        }
     }
 
     /// <summary>Returns true if the header of a file says that it's a PNG with 16 bits.</summary>
@@ -140,6 +159,22 @@ internal static class ImageDecoder
 
     private static bool HasTooManyBits(ReadOnlySpan<byte> file) =>
         file.Length > PngDepth && file[1..].StartsWith("PNG"u8) && file[PngDepth] == 16;
+
+    /// <summary>Returns false for a file that can't be read, or is too large to be.</summary>
+    private static bool HasLongMetadata(string path, ImageReader reader)
+    {
+        try
+        {
+            using var file = File.OpenRead(path);
+            return reader.SkipsLongMetadata
+                && file.Length <= reader.MaxFileBytes
+                && MetadataBlocks.FindLong(file).Count > 0;
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
 
     /// <summary>Reads the header of a file, and checks its format and size.</summary>
     private static SKCodec Open(byte[] file, ImageReader reader)
@@ -197,8 +232,9 @@ internal static class ImageDecoder
             ? $"is a JPEG with {bits} bits per value, but divco reads only 8; convert it, {FileKinds.OrDataset}"
             : null;
 
-    private static SKEncodedOrigin FindOrigin(SKCodec codec, Stream file, ImageReader reader) =>
-        (reader.ReadsAllOrientations ? ImageMetadata.FindOrientation(file) : null) ?? codec.EncodedOrigin;
+    /// <param name="inXmp">The orientation in the metadata that were removed from the file.</param>
+    private static SKEncodedOrigin FindOrigin(SKCodec codec, Stream file, SKEncodedOrigin? inXmp, ImageReader reader) =>
+        (reader.ReadsAllOrientations ? ImageMetadata.FindOrientation(file) : null) ?? inXmp ?? codec.EncodedOrigin;
 
     /// <summary>Converts RGBA pixels to one plane for each channel, and rotates or mirrors the image as its EXIF orientation says.</summary>
     private static Pixels Planes(

@@ -130,7 +130,7 @@ internal static class ImageScan
 
     private static string ExplainEmpty(string path)
     {
-        if (path.Contains('\uFFFD'))
+        if (FileKinds.HasBrokenName(path))
         {
             return "has a name that isn't UTF-8; rename it, for example with convmv";
         }

@@ -3,7 +3,8 @@ using DivCo.Sweeps.Settings;
 namespace DivCo.Images.Folders;
 
 /// <summary>The default patterns of each task: the folders that docs/image-folders.md lists. Their names may be in upper or lower case.</summary>
-internal static class UsualFolders
+/// <param name="validatesOnTest">True to prefer a folder named test as the validation set.</param>
+internal sealed class UsualFolders(FolderTree root, bool validatesOnTest = false)
 {
     public const StringComparison Comparison = StringComparison.OrdinalIgnoreCase;
 
@@ -11,32 +12,37 @@ internal static class UsualFolders
 
     private static readonly string[] _trainNames = ["train", "training"];
 
+    private static readonly string[] _otherNames = [TestFolders.Name, "val", "valid", "validation"];
+
     /// <summary>If several of these folders exist, the first one is used.</summary>
-    private static readonly string[] _testNames = ["test", "val", "valid", "validation"];
+    private readonly string[] _validationNames = validatesOnTest ? _otherNames : _otherNames[1..];
+
+    /// <summary>Returns true for a folder such as train or trainA.</summary>
+    public static bool IsOfTraining(string folder) => folder.StartsWith(_trainNames[0], Comparison);
 
     /// <summary>Returns the patterns for a folder. Null if it doesn't have the usual folders of this kind.</summary>
     /// <param name="inputHalf">The value of <c>dataset.input_half</c>.</param>
-    public static ImagePatterns? Find(FolderTree root, DatasetKind kind, string? inputHalf = null) =>
+    public ImagePatterns? Find(DatasetKind kind, string? inputHalf = null) =>
         kind switch
         {
-            DatasetKind.ImagePairs when inputHalf is not null => FindImages(root, "*"),
-            DatasetKind.ImagePairs => FindSides(root) ?? FindPix2Pix(root),
-            DatasetKind.ImageDomains => FindSides(root),
-            DatasetKind.LabelledImages => FindClasses(root),
+            DatasetKind.ImagePairs when inputHalf is not null => FindImages("*"),
+            DatasetKind.ImagePairs => FindSides() ?? FindPix2Pix(),
+            DatasetKind.ImageDomains => FindSides(),
+            DatasetKind.LabelledImages => FindClasses(),
         };
 
     /// <summary>Returns the patterns for the folders A and B. Null if there are none.</summary>
-    public static ImagePatterns? FindSides(FolderTree root)
+    public ImagePatterns? FindSides()
     {
         if (ListSides(_trainNames).Append((Input: "A/*", Target: "B/*")).Where(Exist).ToList() is not [var train, ..])
         {
             return null;
         }
 
-        var test = ListSides(_testNames).FirstOrDefault(Exist);
+        var test = ListSides(_validationNames).FirstOrDefault(Exist);
         return new(Input: Join(train.Input, test.Input), Target: Join(train.Target, test.Target));
 
-        bool Exist((string Input, string Target) sides) => Matches(root, sides.Input) && Matches(root, sides.Target);
+        bool Exist((string Input, string Target) sides) => Matches(sides.Input) && Matches(sides.Target);
     }
 
     private static IEnumerable<(string Input, string Target)> ListSides(string[] splits) =>
@@ -47,27 +53,27 @@ internal static class UsualFolders
         ];
 
     /// <summary>The files of pix2pix's data sets hold two squares side by side.</summary>
-    private static ImagePatterns? FindPix2Pix(FolderTree root)
+    private ImagePatterns? FindPix2Pix()
     {
-        var sizes = FindTraining(root)
+        var sizes = FindTraining()
             .Images.Take(MeasuredFiles)
             .Select(path => ImageScan.ReadSize(path, ImageReader.Latest));
-        return sizes.All(size => size.Width == 2 * size.Height) ? FindImages(root, "*") : null;
+        return sizes.All(size => size.Width == 2 * size.Height) ? FindImages("*") : null;
     }
 
     /// <summary>Returns null if a class would be left out, or if a split would become a class.</summary>
-    private static ImagePatterns? FindClasses(FolderTree root)
+    private ImagePatterns? FindClasses()
     {
-        var train = FindTraining(root);
+        var train = FindTraining();
         var classes = ListClasses(train);
         if (classes.Count == 0)
         {
-            return ListClasses(root).Count == 0 ? FindImages(root, "*") : null;
+            return ListClasses(root).Count == 0 ? FindImages("*") : null;
         }
 
         var hasFlatSplit = train == root && root.Folders.Any(folder => IsSplit(folder) && folder.Images.Count > 0);
         return !hasFlatSplit && classes.TrueForAll(folder => folder.Images.Count > 0)
-            ? FindImages(root, $"{FilePattern.ClassWord}/*")
+            ? FindImages($"{FilePattern.ClassWord}/*")
             : null;
 
         List<FolderTree> ListClasses(FolderTree parent) =>
@@ -80,24 +86,24 @@ internal static class UsualFolders
     }
 
     /// <param name="inSplit">The pattern inside the folder of a split.</param>
-    private static ImagePatterns? FindImages(FolderTree root, string inSplit)
+    private ImagePatterns? FindImages(string inSplit)
     {
-        var folder = FindTraining(root);
+        var folder = FindTraining();
         var train = folder == root ? inSplit : $"{folder.Name}/{inSplit}";
-        var test = _testNames.Select(name => $"{name}/{inSplit}").FirstOrDefault(pattern => Matches(root, pattern));
-        return Matches(root, train) ? new(Images: Join(train, test)) : null;
+        var test = _validationNames.Select(name => $"{name}/{inSplit}").FirstOrDefault(pattern => Matches(pattern));
+        return Matches(train) ? new(Images: Join(train, test)) : null;
     }
 
-    private static FolderTree FindTraining(FolderTree root) =>
+    private FolderTree FindTraining() =>
         root.Folders.FirstOrDefault(
             folder => _trainNames.Contains(folder.Name, StringComparer.OrdinalIgnoreCase),
             root
         );
 
     private static bool IsSplit(FolderTree folder) =>
-        _trainNames.Concat(_testNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
+        _trainNames.Concat(_otherNames).Contains(folder.Name, StringComparer.OrdinalIgnoreCase);
 
-    private static bool Matches(FolderTree root, string pattern) =>
+    private bool Matches(string pattern) =>
         PatternFiles
             .Find(root, new(ImageReader.Latest.Normalize(pattern), isValidation: false, Comparison), ImageReader.Latest)
             .Any();

@@ -28,6 +28,7 @@ public static class PackKey
             ("input_half", request.Patterns.InputHalf),
             ("held_out", request.Validation > 0 ? ToJson(request.Validation) : null),
             ("hold_out", IfSet(request.HoldsOut)),
+            ("split_version", request.HasFirstSplit ? null : ToJson(request.SplitVersion)),
         ];
         return string.Join(' ', settings.Where(one => one.Value is not null).Select(one => $"{one.Name}={one.Value}"));
     }

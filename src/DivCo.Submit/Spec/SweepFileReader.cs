@@ -70,6 +70,14 @@ internal static class SweepFileReader
     public static YamlTree? ParseTree(string text, List<Finding> errors) =>
         YamlReader.Read(text, errors) is { } tree ? SpecReader.Normalize(tree) : null;
 
+    /// <summary>Returns the content of a sweep file with values of <see cref="OpenFields"/> in its trial.</summary>
+    public static YamlTree Fill(YamlTree tree, IReadOnlyDictionary<string, object> values)
+    {
+        string[] keys = ["spec", "trial"];
+        var trial = ParseTree(SweepDocument.Write(OpenFields.With(new(), values)), errors: []).At(keys);
+        return trial is null ? tree : tree.Fill(trial.NestIn(keys).MoveTo(Place.Argument));
+    }
+
     /// <summary>Checks the content of a sweep file.</summary>
     /// <param name="found">The errors that are already known.</param>
     /// <param name="packedSteps">The values that replace those that name code.</param>

@@ -60,6 +60,25 @@ internal static class YamlEdits
         };
     }
 
+    /// <summary>Adds the values that a mapping lacks, or that a command line has removed. All others stay, even if they are mistakes.</summary>
+    public static YamlTree Fill(this YamlTree? tree, YamlTree values) =>
+        tree switch
+        {
+            null => values,
+            { Place.Kind: not PlaceKind.File } when tree.IsNull() => values,
+            YamlTree.Mapping mapping when values is YamlTree.Mapping others => mapping with
+            {
+                Entries =
+                [
+                    .. from entry in mapping.Entries
+                    let added = others.Find(entry.Key.Text)
+                    select (entry.Key, added is null ? entry.Value : entry.Value.Fill(added)),
+                    .. others.Entries.Where(entry => mapping.Find(entry.Key.Text) is null),
+                ],
+            },
+            _ => tree,
+        };
+
     /// <summary>Removes the value at a path, if there is one.</summary>
     public static YamlTree Without(this YamlTree tree, params string[] path)
     {

@@ -20,7 +20,8 @@ public sealed record SettingChange(string Field, object? Before, object? Now, bo
     public string FormatNew() =>
         $"{(Name.StartsWith("trial.", StringComparison.Ordinal) ? Name["trial.".Length..] : Name)}={Show(Now)}";
 
-    private static string Show(object? value) =>
+    /// <summary>Returns the value of a field as a message shows it.</summary>
+    public static string Show(object? value) =>
         value switch
         {
             null => "null",

@@ -75,6 +75,9 @@ public static class SettingChanges
         where Path.IsPathRooted(leaf.Value.StringValue)
         select leaf;
 
+    /// <summary>Returns true for a field of a trial that leaves the weights of each step as they are.</summary>
+    internal static bool IsBesideTraining(string path) => _besideTraining.Contains(path.Split('.')[0]);
+
     /// <summary>Gives the old spec the paths of the next one, where only the place may have changed.</summary>
     private static void RemovePlaces(SweepSpec old, SweepSpec next, Func<string, bool> isPlace)
     {
@@ -130,7 +133,7 @@ public static class SettingChanges
                 == ImageSize.Of(other),
 
             // With another schedule, a trial keeps the steps before the decay.
-            _ => _besideTraining.Contains(path.Split('.')[0]) || OptimizerFields.IsOfDecay(path),
+            _ => IsBesideTraining(path) || OptimizerFields.IsOfDecay(path),
         };
 
     private static bool Includes(ParameterSpec? wide, ParameterSpec narrow) =>

@@ -262,7 +262,7 @@ public sealed class BuiltInReplica : Replica
             )
             : null;
 
-    protected override string TakeTensors(string folder, string origin) =>
+    protected override TakenState TakeTensors(string folder, string origin) =>
         new BuiltInSource(folder, origin, Config, Dataset).CopyTo(_state);
 
     protected override IEnumerable<ReadOnlyMemory<byte>> EncodeTensors() =>

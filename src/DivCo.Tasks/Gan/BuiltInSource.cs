@@ -64,12 +64,12 @@ public sealed class BuiltInSource
         TorchRuntime.EnterThread();
         using var task = TaskCatalog.CreateBlank(Config.WithoutTraining(), Dataset, ComputeDevice.Cpu);
         var tensors = ListTensors(task);
-        return Describe(tensors, ListSchedules(Continue(tensors).Timeline));
+        return Describe(tensors, ListSchedules(Continue(tensors).Timeline)).Description;
     }
 
-    /// <summary>Copies the checkpoint's values into a state that has its initial values. Returns a message that says which tensors it took.</summary>
+    /// <summary>Copies the checkpoint's values into a state that has its initial values.</summary>
     /// <inheritdoc cref="Describe()" path="/exception"/>
-    internal string CopyTo(TrainingState state)
+    internal TakenState CopyTo(TrainingState state)
     {
         var tensors = ListTensors(state.Task);
         var history = Continue(tensors);
@@ -279,7 +279,7 @@ public sealed class BuiltInSource
     }
 
     /// <param name="schedules">The networks whose schedules begin with the new trial.</param>
-    private string Describe(List<TensorShape> all, IEnumerable<string> schedules)
+    private TakenState Describe(List<TensorShape> all, IEnumerable<string> schedules)
     {
         var names = all.ConvertAll(one => one.Name);
         var byClass = all.FindAll(one => FindClassRows(one) is not null);
@@ -292,6 +292,7 @@ public sealed class BuiltInSource
 
         List<string> parts = [$"starts from {NameSource()}"];
         AddTensors($"takes {taken.Count} of {all.Count} tensors", taken);
+        var usual = parts.Count;
         Add("networks of which no layer fits", NetworksOf(all).Except(NetworksOf(taken)).Intersect(oldNetworks));
         Compare("generated images", Manifest.Format, Dataset.Preparation?.Format);
         Compare("inputs", Manifest.InputFormat, Dataset.Preparation?.InputFormat);
@@ -306,7 +307,7 @@ public sealed class BuiltInSource
             Add("classes that start anew", Classes.Except(OldClasses));
         }
 
-        return string.Join("; ", parts);
+        return new(string.Join("; ", parts), IsWhole: parts.Count == usual && Manifest.Approximation is null);
 
         void AddTensors(string what, IEnumerable<TensorShape> tensors) =>
             Add(what, TensorNames.Shorten(tensors.Select(one => one.Name), names));

@@ -174,7 +174,8 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
                 : $"{request.Name}\n{request.ImageSize.Setting}\n{request.Channels}";
         var heldOut = request.Validation > 0 ? $"\n{request.Validation}" : "";
         var holdsOut = request.HoldsOut ? "\nhold_out" : "";
-        return FileFor($"{settings}\n{request.Split}{heldOut}{holdsOut}");
+        var version = request.SplitVersion > SplitFields.FirstVersion ? $"\nsplit {request.SplitVersion}" : "";
+        return FileFor($"{settings}\n{request.Split}{heldOut}{holdsOut}{version}");
     }
 
     private string PixelsFileOf(DatasetRequest request) => FileFor($"{request.Path}\n{PackKey.For(request)}");

@@ -36,6 +36,16 @@ public sealed class SweepOutcomeTests
     }
 
     [Fact]
+    public void A_search_of_a_built_in_task_offers_to_train_its_winner_longer()
+    {
+        _sweep.Status.Trials[9].MergeFrom(new Trial { Steps = 50, Checkpoint = new() });
+        Assert.Mentions(Write(), "s/9 --set steps=200 --results there");
+
+        _sweep.Spec.Trial = new() { Module = "train.py:main" };
+        Assert.DoesNotContain("steps=", Write(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_trial_shows_its_best_value_with_its_variety_and_the_list_counts_what_it_leaves_out()
     {
         _sweep.Spec.Trial = new() { Task = "paired" };

@@ -53,7 +53,7 @@ public sealed class DatasetRecordTests : IDisposable
         var first = Record("project").Open(Config(images), Split.Train).Sha256;
         foreach (var file in Directory.GetFiles(At("project/results/x/datasets")))
         {
-            File.WriteAllText(file, Regex.Replace(File.ReadAllText(file), @",\s*""[Rr]eader"": ?1", ""));
+            File.WriteAllText(file, Regex.Replace(File.ReadAllText(file), @",\s*""[Rr]eader"": ?\d+", ""));
         }
 
         File.Copy($"{images}/train/a/0.png", $"{images}/train/a/unread.jfif");

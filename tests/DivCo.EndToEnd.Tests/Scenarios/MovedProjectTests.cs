@@ -16,7 +16,7 @@ public sealed class MovedProjectTests
           limits: {max_trials: 1}
           trial:
             task: paired
-            dataset: {name: image-folder, path: images, input_half: left}
+            dataset: {name: image-folder, path: images, input_half: left, validation: 0}
             model: {width: 2, image_size: 32, channels: 1}
             batch_size: 2
             negatives: 2
@@ -89,7 +89,7 @@ public sealed class MovedProjectTests
         for (var i = 0; i < 8; i++)
         {
             GreyPng.Write(
-                Path.Combine(before.Folder, "images", i < 4 ? "train" : "test", $"{i}.png"),
+                Path.Combine(before.Folder, "images", i < 4 ? "train" : "val", $"{i}.png"),
                 (byte)(30 * i),
                 width: 64
             );

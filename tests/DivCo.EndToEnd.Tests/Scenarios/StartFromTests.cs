@@ -1,5 +1,7 @@
 using DivCo.Api.V1;
+using DivCo.Client;
 using DivCo.Formats;
+using DivCo.Submit;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
@@ -56,6 +58,40 @@ public sealed class StartFromTests
         Assert.Equal(Hashes.From(alone), Hashes.From(await scenario.Run(child)));
         Assert.Mentions((await scenario.Run([.. run, "--id", "late"])).Errors, "trial.start_from");
         Assert.False(Directory.Exists(Path.Combine(scenario.Results, "late")));
+    }
+
+    [Fact]
+    [Trait("speed", "long")]
+    public async Task A_winner_trains_on_with_its_values_and_its_split_through_every_client()
+    {
+        var cancel = TestContext.Current.CancellationToken;
+        await using var scenario = new Scenario();
+        var server = await scenario.Server("only");
+        using var cluster = new ClusterClient(server.Address);
+        AddClass(scenario, "discs", "rings");
+        var search = Photos("steps: 2").Replace("  trial:", "  parameters: {tau: {values: [0.25, 0.5]}}\n  trial:");
+        var refusal = await Assert.ThrowsAnyAsync<Grpc.Core.RpcException>(() => SubmitFile("small", search));
+        Assert.Mentions(refusal.Status.Detail, "search", "dataset.validation: 0");
+
+        await SubmitFile("search", search.Replace("path: images", "path: images, validation: 0, flip: true"));
+        var status = (await scenario.Sweep("search").WaitForSuccess()).Status;
+        var tau = status.Trials.Single(trial => trial.Id == status.Best).Parameters["tau"].NumberValue;
+        (await scenario.Run("submit", status.Best, "--set", "steps=4", "--id", "command")).MustSucceed();
+        var longer = Photos("steps: 4, start_from: search");
+        var sent = await SubmitFile("file", longer);
+        Assert.Mentions(sent.SubmitNotice, "dataset.flip=true", "dataset.validation=0", $"tau={tau}");
+        var child = await scenario.Sweep("file").WaitForSuccess();
+        Assert.Equal(
+            (tau, true, false),
+            (child.Spec.Trial.Tau, child.Spec.Trial.Dataset.Flip, child.Spec.Trial.Dataset.HoldOut)
+        );
+        Assert.Equal(Hashes.From(child), Hashes.From(await scenario.Sweep("command").WaitForSuccess()));
+
+        (await scenario.Run("delete", "search", "--yes")).MustSucceed();
+        Assert.Equal(child.Spec, (await SubmitFile("file", longer)).Spec);
+
+        Task<Sweep> SubmitFile(string id, string text) =>
+            cluster.SubmitFileAsync(id, scenario.Write($"{id}.yaml", text), cancellationToken: cancel);
     }
 
     [Fact]

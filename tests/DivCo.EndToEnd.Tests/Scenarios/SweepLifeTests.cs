@@ -87,6 +87,6 @@ public sealed class SweepLifeTests
             .Trials[0];
         Assert.Equal(whole.Checkpoint.WeightsSha256, longer.Checkpoint.WeightsSha256);
         Assert.Equal(whole.Checkpoint.StateSha256, longer.Checkpoint.StateSha256);
-        Assert.Mentions(longer.Warning, "short/0", "step 20");
+        Assert.DoesNotContain("tensors", longer.Warning, StringComparison.Ordinal);
     }
 }

@@ -22,7 +22,7 @@ public sealed class TransferTests
             model.image_size: {values: [32, 64]}
           trial:
             task: paired
-            dataset: {name: image-folder, path: photos, input_half: right}
+            dataset: {name: image-folder, path: photos, input_half: right, validation: 0}
             model: {width: 2, channels: 1}
             batch_size: 2
             negatives: 2
@@ -424,7 +424,7 @@ public sealed class TransferTests
         for (var i = 0; i < images + 2; i++)
         {
             GreyPng.Write(
-                Path.Combine(folder, i < images ? "train" : "test", $"{i}.png"),
+                Path.Combine(folder, i < images ? "train" : "val", $"{i}.png"),
                 (byte)(i * images),
                 width: 64
             );

@@ -45,6 +45,21 @@ public sealed class SourceCheckpointTests : IDisposable
     }
 
     [Fact]
+    public void A_start_is_only_whole_if_nothing_is_new_or_unused()
+    {
+        _parent.Run(_config, workers: 1);
+        Assert.True(IsWhole(_config with { Steps = 2 }));
+        Assert.False(IsWhole(_config with { Steps = 2, Model = _config.Model with { LatentDim = 3 } }));
+
+        bool IsWhole(TrainingConfig config)
+        {
+            var source = _parent.Written[^1];
+            using var replica = new BuiltInReplica(config, TestTrials.Modes, ComputeDevice.Cpu);
+            return replica.StartFrom(source.Path, SourceCheckpoint.OriginOf(source.Manifest)).IsWhole;
+        }
+    }
+
+    [Fact]
     public void The_start_is_not_saved_again_and_any_number_of_workers_continues_it()
     {
         _parent.Run(_config, workers: 1);
@@ -251,7 +266,7 @@ public sealed class SourceCheckpointTests : IDisposable
     private static BuiltInReplica Start(WrittenCheckpoint source, TrainingConfig config, Dataset data, out string taken)
     {
         var replica = new BuiltInReplica(config, data, ComputeDevice.Cpu);
-        taken = replica.StartFrom(source.Path, SourceCheckpoint.OriginOf(source.Manifest));
+        taken = replica.StartFrom(source.Path, SourceCheckpoint.OriginOf(source.Manifest)).Description;
         return replica;
     }
 

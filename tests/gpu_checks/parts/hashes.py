@@ -29,7 +29,7 @@ def create_pairs(workspace: Workspace, task: str, side: int) -> Json:
     """Draws a folder of pairs, and returns the fields of a trial that trains on it."""
     images.write_pairs(workspace.folder / "images", workspace.pick(32, 12), side)
     patterns = {"input": "sketches/*", "target": "photos/*"}
-    return {"task": task, "dataset": {"name": "image-folder", "path": "images", **patterns}}
+    return {"task": task, "dataset": {"name": "image-folder", "path": "images", "flip": True, **patterns}}
 
 
 def describe_paper_classes(workspace: Workspace) -> Json:

@@ -2,6 +2,8 @@ using System.Text.Json.Nodes;
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
 using DivCo.Formats;
+using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
 using Google.Protobuf.WellKnownTypes;
@@ -23,8 +25,7 @@ internal static class DataCheck
         "dataset.crop",
         "dataset.flip",
         .. ImagePatterns.Fields,
-        "dataset.validation",
-        HoldOut.Path,
+        .. SplitFields.All,
         "model.image_size",
         "model.input_channels",
         "model.channels",
@@ -77,7 +78,7 @@ internal static class DataCheck
 
             var picture = preview is null || number == 0 ? preview : Numbered(preview, number);
             picture = picture is null ? null : HideInside(picture, trial.Dataset.Path);
-            var reading = Task.Run(() => DataReport.Create(trial, needsTest, picture, withDetails), cancel);
+            var reading = Task.Run(() => Read(trial, picture), cancel);
             if (codeCheck is not null)
             {
                 await codeCheck;
@@ -108,6 +109,14 @@ internal static class DataCheck
         }
 
         return (code, found);
+
+        DataReport? Read(TrialSpec trial, string? picture)
+        {
+            var report = DataReport.Create(trial, needsTest, picture, withDetails);
+            var root = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
+            SearchValidation.Require(spec.Complete, DatasetRequest.For(trial, Split.Train, root));
+            return report;
+        }
     }
 
     /// <summary>

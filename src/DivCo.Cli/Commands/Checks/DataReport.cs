@@ -106,7 +106,7 @@ internal sealed record DataReport(JsonNode Json, IReadOnlyList<string> Lines, IR
         validationImages switch
         {
             0 when holdsOut =>
-                $"there is no validation set, because a tenth of the images is fewer than {HeldOutShare.LeastImages}. "
+                $"there is no validation set, because setting a tenth aside would give fewer than {HeldOutShare.LeastImages} images. "
                     + "So the metrics and the pictures use training images, and can't show overfitting",
             0 =>
                 "there is no validation set, so the metrics and the pictures use training images, and can't show overfitting; "

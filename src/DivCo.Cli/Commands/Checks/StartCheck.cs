@@ -15,7 +15,7 @@ namespace DivCo.Cli.Commands;
 /// <summary>Compares the checkpoint that a sweep's <c>start_from</c> names with the sweep's trials, as their workers will.</summary>
 internal static class StartCheck
 {
-    /// <returns>The file with the errors that this check found, and which tensors the trials take. Null if there is nothing to say.</returns>
+    /// <returns>The file with the errors that this check found, and which tensors and settings the trials take. Null if there is nothing to say.</returns>
     public static async Task<(SweepFile File, string? Taken)> RunAsync(
         SweepFile file,
         ParseResult arguments,
@@ -54,7 +54,7 @@ internal static class StartCheck
             var descriptions = CheckedTrials
                 .Select(spec)
                 .Select(trial => BuiltInHalf.DescribeStart(trial, source.Folder));
-            taken = string.Join('\n', descriptions.Distinct());
+            taken = string.Join('\n', descriptions.Distinct().Append(Inheritance.Describe(file.Spec)).OfType<string>());
         }
     }
 }

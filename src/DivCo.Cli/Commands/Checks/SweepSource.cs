@@ -12,7 +12,7 @@ using DivCo.Workers;
 namespace DivCo.Cli.Commands;
 
 /// <summary>
-/// The sweep that a command line describes: a sweep file, a folder of images or fields in braces, with the changes of <c>--set</c>.
+/// The sweep that a command line describes: a sweep file, a folder of images, fields in braces or a trial, with the changes of <c>--set</c>.
 /// </summary>
 /// <param name="Proposal">The settings for a folder. Null for other sources.</param>
 internal sealed record SweepSource(
@@ -22,8 +22,11 @@ internal sealed record SweepSource(
     ImageProposal? Proposal
 )
 {
-    /// <summary>The sweep that the call will probably continue, and whose validation split it keeps. Null for a new one.</summary>
-    public SweepSpec? Continued { get; init; }
+    /// <summary>The sweep that the call will probably continue, and whose settings it keeps. Null for a new one.</summary>
+    public RecordedSweep? Continued { get; init; }
+
+    /// <summary>The trial whose settings a new sweep inherits. Null if there is none.</summary>
+    private SourceSettings? Start { get; init; }
 
     /// <summary>Returns true if a command line names images, whose settings depend on this machine's GPUs.</summary>
     public static bool NamesImages(ParseResult arguments) => Directory.Exists(arguments.GetValue(Arguments.Source)!);
@@ -32,7 +35,11 @@ internal sealed record SweepSource(
     public static bool MayCompute(ParseResult arguments)
     {
         var source = arguments.GetValue(Arguments.Source)!;
-        if (NamesImages(arguments) || ListChanges(arguments).Append(source).Any(HasStart))
+        if (
+            NamesImages(arguments)
+            || StartingTrial.IsAddress(source)
+            || ListChanges(arguments).Append(source).Any(HasStart)
+        )
         {
             return true;
         }
@@ -71,6 +78,7 @@ internal sealed record SweepSource(
     )
     {
         var source = await ReadAsync(arguments, terminal, cancel, prepare);
+        source = source with { Start = await StartingTrial.FindAsync(source.Given, arguments, cancel) };
         var packed = await CodePacker.PackAsync(source.Given, source.Resolve(), cancel);
         return source with { Given = packed };
     }
@@ -88,7 +96,7 @@ internal sealed record SweepSource(
         var source = arguments.GetValue(Arguments.Source)!;
         var changes = FieldChanges.Parse(ListChanges(arguments));
         var namesImages = NamesImages(arguments);
-        var given = (namesImages ? SweepDraft.Empty : ReadDraft(source, arguments)).Change(changes);
+        var given = (namesImages ? SweepDraft.Empty : await ReadDraftAsync(source, arguments, cancel)).Change(changes);
         if (namesImages && given.Way.RefuseFolder(source) is { } refusal)
         {
             throw new CommandException(ExitCode.Usage, refusal);
@@ -126,16 +134,21 @@ internal sealed record SweepSource(
     public SweepFile Resolve()
     {
         var draft = Proposal is null ? Given : Given.Suggest(Proposal.Write(Proposal.Folder));
-        var file = SpecInput.RequireFolders(draft.Resolve(), CommandLine);
+        var values = ChooseOpenValues(draft);
+        var file = SpecInput.RequireFolders(draft.Fill(values).Resolve(), CommandLine);
+        var chosen = values.Select(field => KeyValuePair.Create(field.Key, SettingChange.Show(field.Value)));
+        file = file with { Suggestions = file.Suggestions.UnionBy(chosen, field => field.Key).ToDictionary() };
         file = OwnNetworkCheck.Resolve(file, SpecInput.IsForCluster(CommandLine));
-        file = file.Errors.Count > 0 ? file : file with { Refusals = SweepSpecRules.Refusals(file.Resolved) };
-        var filled = draft.IsStored || file.Errors.Count > 0 ? file.Spec : HoldOut.Fill(file.Spec, Continued);
-        return ReferenceEquals(filled, file.Spec)
-            ? file
-            : file.WithSpec(filled) with
-            {
-                Suggestions = new Dictionary<string, string>(file.Suggestions) { [HoldOut.Path] = "true" },
-            };
+        return file.Errors.Count > 0 ? file : file with { Refusals = SweepSpecRules.Refusals(file.Resolved) };
+    }
+
+    /// <summary>Returns a copy that keeps the settings of a stored sweep.</summary>
+    /// <param name="old">Null for a new sweep.</param>
+    public SweepSource Continuing(RecordedSweep? old)
+    {
+        var isFirst = old is { Sweep.Spec.Trial.Dataset.HasSplitVersion: false };
+        var version = isFirst ? SplitFields.FirstVersion : SplitFields.LatestVersion;
+        return this with { Continued = old, Proposal = Proposal?.WithSplit(version) };
     }
 
     /// <summary>Returns the spec of a new sweep, and prints the settings that divco chose.</summary>
@@ -157,7 +170,12 @@ internal sealed record SweepSource(
             file = ResolveAgain(await Proposal.MeasureAsync(file.Resolved, results, terminal, cancel));
         }
 
-        var chosen = file.Suggestions.Select(field => $"{field.Key}={field.Value}").ToList();
+        // The server prints the inherited ones.
+        var inherited = Inheritance.ListNames(file.Spec.Trial).Append(Inheritance.Path);
+        var chosen = file
+            .Suggestions.ExceptBy(inherited, field => field.Key)
+            .Select(field => $"{field.Key}={field.Value}")
+            .ToList();
         if (CheckpointSteps.DependOnStep(file.Spec))
         {
             var every = CheckpointSteps.Choose(file.Spec, validates);
@@ -206,10 +224,39 @@ internal sealed record SweepSource(
         return ResolvedSpec.Of(CheckpointSteps.Fill(spec, every));
     }
 
-    private static SweepDraft ReadDraft(string source, ParseResult arguments) =>
-        source.StartsWith('{') && !File.Exists(source)
-            ? SweepDraft.Empty.Change(FieldChanges.ParseMapping(source))
-            : SweepTrust.ReadFile(source, arguments);
+    private static async Task<SweepDraft> ReadDraftAsync(
+        string source,
+        ParseResult arguments,
+        CancellationToken cancel
+    ) =>
+        source switch
+        {
+            ['{', ..] when !File.Exists(source) => SweepDraft.Empty.Change(FieldChanges.ParseMapping(source)),
+            _ when StartingTrial.IsAddress(source) => await StartingTrial.ReadDraftAsync(source, arguments, cancel),
+            _ => SweepTrust.ReadFile(source, arguments),
+        };
+
+    /// <param name="draft">The user's settings with the suggestions.</param>
+    private IReadOnlyDictionary<string, object> ChooseOpenValues(SweepDraft draft)
+    {
+        if (draft.IsStored)
+        {
+            return new Dictionary<string, object>();
+        }
+
+        var given = Given.Resolve().Spec;
+        return Continued is { } old
+            ? OpenFields.ChooseForStored(
+                given,
+                old.Sweep.Spec,
+                path => old.Call.Given?.Contains($"trial.{path}") == true,
+                Check
+            )
+            : OpenFields.ChooseForNew(given, Start, Check);
+
+        IEnumerable<string> Check(IReadOnlyDictionary<string, object> values) =>
+            draft.Fill(values).Resolve().Errors.Select(error => error.Field);
+    }
 
     /// <summary>Returns the way of the sweep that a command line names, or the built-in one if that's unclear. It reads no pipe, because that only works once.</summary>
     private static TrainingWay GuessWay(ParseResult arguments)

@@ -18,8 +18,6 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
         ImageSize size
     )
     {
-        // Grey images are often digits, letters or scans, in which left and right differ.
-        var isColour = parts[^1] is { Channels: >= 3, Labels: null };
         List<string> model = [$"image_size: {size.Setting}"];
         List<(string, string)> dataset =
         [
@@ -27,18 +25,8 @@ internal sealed record ImageChoices(IReadOnlyList<(string Field, string Comment)
                 $"crop: {crop}",
                 "center: the middle part; none: squeeze all of it; random: patches at the original scale"
             ),
-            (
-                $"flip: {(isColour ? "true" : "false")}",
-                "mirrors images at random; false if left and right differ, as in text"
-            ),
+            ("# flip: true", "uncomment it if your images may be mirrored, as most photos may, but not text"),
         ];
-
-        var heldOut =
-            survey.HeldBack > 0 ? 0 : HeldOutShare.Choose(survey.Parts, survey.Kind == DatasetKind.ImageDomains);
-        if (heldOut > 0)
-        {
-            dataset.Add(($"validation: {heldOut:0.###}", "share of the images that only the metrics see"));
-        }
 
         // The default of load_size would enlarge pairs and domains.
         if (survey.Kind != DatasetKind.LabelledImages && crop != "random")

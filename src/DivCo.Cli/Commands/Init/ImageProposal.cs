@@ -69,6 +69,13 @@ internal sealed record ImageProposal(
         return spread with { Size = size, HasFewImages = TrainingRecipe.HasFewImages(size, Survey.Images) };
     }
 
+    /// <summary>Returns a copy for a value of <c>dataset.split_version</c>. That decides whether the folder has its own validation images.</summary>
+    public ImageProposal WithSplit(int version) =>
+        this with
+        {
+            Survey = FolderSurvey.Create(Folder, Survey.Kind, Survey.Patterns, version),
+        };
+
     /// <summary>Trains a sweep's first trial for some seconds, and returns a copy with the steps that fit into the time. If that fails, prints why.</summary>
     public async Task<ImageProposal> MeasureAsync(
         ResolvedSpec spec,
@@ -92,7 +99,12 @@ internal sealed record ImageProposal(
     {
         var hours = options.Hours ?? UsualHours;
         var task = TaskChoice.Choose(folder, options);
-        var survey = FolderSurvey.Create(folder, DatasetKinds.NeededBy(task), options.Patterns);
+        var survey = FolderSurvey.Create(
+            folder,
+            DatasetKinds.NeededBy(task),
+            options.Patterns,
+            SplitFields.LatestVersion
+        );
         var values = survey.MeasureValues(folder);
         var crop = options.Crop ?? (values.All(part => part.HasOneSize) ? "none" : "center");
         var aspect = crop == "random" ? 1 : values[^1].Aspect;

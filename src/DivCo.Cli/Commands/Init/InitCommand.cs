@@ -121,7 +121,7 @@ internal static class InitCommand
         }
 
         // With the split of divco run, the report is about the images that will train, and that command finds their packs.
-        sweep = sweep.WithSpec(HoldOut.Fill(sweep.Spec, stored: null));
+        sweep = sweep.WithSpec(OpenFields.FillNew(sweep.Spec, source: null));
         var preview = $"{Path.ChangeExtension(file, null)}-preview.png";
         var (code, images) = await DataCheck.RunAsync(sweep.Resolved, terminal, cancel, preview, withDetails: true);
         if (code != ExitCode.Ok)

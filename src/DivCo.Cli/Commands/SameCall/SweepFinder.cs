@@ -35,19 +35,22 @@ internal sealed class SweepFinder(
             .Where(old => source.Resume.Mode != Resume.No && (source.Resume.Mode != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
-    /// <summary>Returns the call's source with the validation split of the sweep that it might continue.</summary>
-    public async Task<SweepSource> KeepSplitAsync()
+    /// <summary>Returns the call's source with the <see cref="OpenFields"/> of the sweep that it might continue.</summary>
+    public async Task<SweepSource> KeepChoicesAsync()
     {
+        // With start_from, a file may be valid only with the values that its sweep has inherited.
         var file = source.Resolve();
-        if (!file.Suggestions.ContainsKey(HoldOut.Path))
+        var hasStart = file.Spec.Trial is { HasStartFrom: true };
+        var mayBeValid = file.Errors.Count == 0 || (hasStart && ChosenId is not null);
+        if (!mayBeValid || !(hasStart || SplitFields.ApplyTo(file.Spec)))
         {
             return source;
         }
 
         var old = ChosenId is null
-            ? (await PredictAsync(file))?.Sweep
-            : (await RecordedSweep.ListAsync(sweeps, warnings: [])).Find(sweep => sweep.Id == ChosenId);
-        return source with { Continued = old?.Spec };
+            ? await PredictAsync(file)
+            : (await FindAsync(await RecordedSweep.ListAsync(sweeps, warnings: []), file)).FirstOrDefault();
+        return source.Continuing(old);
     }
 
     /// <summary>Chooses the sweep, and prints how the call relates to earlier ones.</summary>
@@ -70,12 +73,17 @@ internal sealed class SweepFinder(
 
         var decision = SameCall.Decide(found.ConvertAll(one => Compare(file, call, origin, one)), source.Resume);
         var old = found.Find(one => one.Id == decision.Sweep?.Id);
-        if (decision.Action == CallAction.Begin && source.Continued is { Trial.Dataset.HoldOut: false })
+        if (decision.Action == CallAction.Begin && source.Continued is not null)
         {
-            // A new sweep gets today's validation split.
-            var anew = source with { Continued = null };
-            var split = await new CodeCheck(terminal, cancel).ObserveAsync(anew.Resolve());
-            return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(split);
+            // A new sweep gets today's defaults, and the present values of its source.
+            var anew = source.Continuing(old: null);
+            var written = anew.Resolve();
+            if (!written.Spec.Equals(source.Resolve().Spec))
+            {
+                var observed = await new CodeCheck(terminal, cancel).ObserveAsync(written);
+                SpecInput.ThrowIfRefused(observed, terminal);
+                return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(observed);
+            }
         }
 
         var becomesSearch = decision.Action == CallAction.KeepTrials && !TrialCount.IsSearch(old!.Sweep.Spec);

@@ -53,6 +53,21 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         return (spec.WithOrigin(origin), source.Path);
     }
 
+    /// <summary>Returns the settings of a new sweep's source. Null if there is none; <see cref="AddOrigin"/> reports one that is missing.</summary>
+    /// <param name="given">It needn't be valid.</param>
+    public async Task<SourceSettings?> FindSettings(SweepSpec given)
+    {
+        try
+        {
+            var source = given.Trial is { HasStartFrom: true } trial ? await Find(trial.StartFrom) : null;
+            return source is { Settings.Sweep.Spec.Trial: not null } ? source.Settings : null;
+        }
+        catch (RpcException)
+        {
+            return null;
+        }
+    }
+
     private static async Task<WrittenCheckpoint> Assemble(SentSource sent, string name)
     {
         try
@@ -158,7 +173,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
 
             var id = address.ChooseTrial(sweep);
             var trial = await coordinator.Trial(id.Index) ?? folder.Find($"{id}");
-            return new SourceTrial(id, address, folder.ListCheckpoints(trial), sweep.Spec.Goal.FirstOrDefault());
+            return new SourceTrial(id, address, folder.ListCheckpoints(trial), new(sweep, trial));
         }
         catch (RpcException e)
         {
@@ -177,7 +192,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         TrialId Id,
         CheckpointAddress Address,
         IReadOnlyList<Checkpoint> Kept,
-        Metric? Metric
+        SourceSettings Settings
     )
     {
         /// <exception cref="RpcException">The trial has no checkpoint with this address.</exception>
@@ -185,7 +200,7 @@ internal sealed class SourceLookup(IGrainFactory grains, ServerOptions options)
         {
             try
             {
-                return Address.Choose($"{Id}", Kept, Metric);
+                return Address.Choose($"{Id}", Kept, Settings.Sweep.Spec.Goal.FirstOrDefault());
             }
             catch (RpcException e)
             {

@@ -4,6 +4,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Grpc.Core;
@@ -239,6 +240,8 @@ internal sealed class SweepAdmission(
                         foreach (var request in sets)
                         {
                             record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
+                            var path = new DatasetPlaces(folder).Locate(request, sha256: null);
+                            SearchValidation.Require(spec, request with { Path = path });
                         }
 
                         ProbeNetworks(spec, folder, options);

@@ -6,7 +6,6 @@ using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Grpc.Core;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace DivCo.Cluster.Server;
 
@@ -38,7 +37,9 @@ internal sealed class SweepSubmitter(
             throw ApiErrors.InvalidSpec(tooLarge);
         }
 
-        var resolved = await SweepAdmission.AddAssembly(Resolve(await ChooseSplit(request), request.Id));
+        var given = request.Call.IsEmpty ? null : ParseCall(request);
+        var filled = await new SubmittedSpec(sources, options).Fill(request, given);
+        var resolved = await SweepAdmission.AddAssembly(Resolve(filled, request.Id));
         if (request.Id != "" && !SweepId.IsValid(request.Id))
         {
             throw ApiErrors.InvalidSpec([
@@ -50,7 +51,6 @@ internal sealed class SweepSubmitter(
         var id = request.Id != "" ? request.Id : SweepId.Create(resolved.Complete.Name);
         sweeps.RefuseOutsideRun(id);
         using var sent = request.SourceManifest.IsEmpty ? null : new SentSource(request.SourceManifest.Memory, uploads);
-        var given = request.Call.IsEmpty ? null : ParseCall(request);
         (resolved, var source) = await sources.AddOrigin(id, resolved, sent);
         var spec = resolved.Complete;
         string? kept = null;
@@ -117,6 +117,7 @@ internal sealed class SweepSubmitter(
         [
             kept,
             submitted.Notice,
+            existing is null ? Inheritance.Describe(filled) : null,
             .. warnings,
             .. SweepSpecRules.Warnings(resolved).Select(one => $"{one}"),
         ];
@@ -173,20 +174,6 @@ internal sealed class SweepSubmitter(
         }
 
         return spec;
-    }
-
-    /// <summary>Returns the spec with the default of <see cref="HoldOut"/>. A command has chosen it already, because it reads the images.</summary>
-    private async Task<SweepSpec> ChooseSplit(SubmitRequest request)
-    {
-        if (!request.Call.IsEmpty || !HoldOut.IsOpen(request.Spec))
-        {
-            return request.Spec;
-        }
-
-        var decisions = SweepId.IsValid(request.Id)
-            ? new DecisionFile(options.GetSweepFolder(request.Id), NullLogger.Instance)
-            : null;
-        return HoldOut.Fill(request.Spec, await Task.Run(() => decisions?.Read()?.Spec));
     }
 
     private static SweepCall ParseCall(SubmitRequest request)

@@ -15,7 +15,7 @@ internal sealed class StartingPoint(WorkerTicket ticket, ServerOptions options, 
     /// <summary>Describes the steps that are being recomputed. Null if there are none.</summary>
     public string? Progress => _recomputing?.Describe(time);
 
-    /// <param name="warn">Gets a line that says which tensors the trial has taken.</param>
+    /// <param name="warn">Gets a line that says which tensors the trial has taken, unless it has taken the whole state.</param>
     /// <exception cref="TrainingConfigException">The checkpoint can't be used.</exception>
     public void StartFromSource(Replica replica, Action<string> warn)
     {
@@ -26,8 +26,11 @@ internal sealed class StartingPoint(WorkerTicket ticket, ServerOptions options, 
             var folder = sweep.GetSource(origin);
             sweep.CheckLinks(folder);
             var taken = replica.StartFrom(folder, origin);
-            log.LogInformation("{Trial} {Taken}", ticket.TrialId, taken);
-            warn(taken);
+            log.LogInformation("{Trial} {Taken}", ticket.TrialId, taken.Description);
+            if (!taken.IsWhole)
+            {
+                warn(taken.Description);
+            }
         }
         catch (CheckpointException e) when (e.Fault != CheckpointFault.Storage)
         {

@@ -35,7 +35,7 @@ public sealed record DatasetConfig
     public ImageSize? LoadSize { get; init; }
 
     [Setting(
-        "dataset.flip",
+        DatasetFields.Flip,
         "Mirror training images at random, each with probability 1/2.",
         DefaultFrom = nameof(FlipDefault)
     )]
@@ -90,8 +90,8 @@ public sealed record DatasetConfig
     public string? InputHalf { get; init; }
 
     [Setting(
-        "dataset.validation",
-        "Share of each class's or domain's images that only the metrics see, for an image-folder without a folder of validation images. 0: train on all images.",
+        SplitFields.Validation,
+        "Share of the images that only the metrics see, for an image-folder without a folder of validation images. 0: train on all images.",
         Min = 0,
         Max = 0.5,
         WhenAbsent = 0.0,
@@ -100,11 +100,21 @@ public sealed record DatasetConfig
     public double Validation { get; init; }
 
     [Setting(
-        HoldOut.Path,
+        SplitFields.HoldOut,
         "Keep validation images out of the training: leave out their copies, and set up to a tenth of the images aside if there are none. A new sweep of an image-folder gets true, unless dataset.validation is 0.",
         WhenAbsent = false
     )]
     public bool HoldsOut { get; init; }
+
+    /// <summary>Null in the sweeps of releases that lacked the field. They have the first version.</summary>
+    [Setting(
+        SplitFields.Version,
+        "Rules that divide an image-folder. 2: a folder test is only used if a pattern names it, and the share counts over all classes. 1: test is the validation set, and each class rounds its share down.",
+        Min = SplitFields.FirstVersion,
+        Max = SplitFields.LatestVersion,
+        DefaultText = "2 in a new sweep"
+    )]
+    public int? SplitVersion { get; init; }
 
     [Setting(
         "dataset.balance",
@@ -134,8 +144,7 @@ public sealed record DatasetConfig
     internal static FieldDefault LoadSizeDefault =>
         new("model.image_size; paired and unpaired: 9/8 of it") { OfSweep = KnownDataset.LoadSize };
 
-    internal static FieldDefault FlipDefault =>
-        new("false; image-folder of paired and unpaired: true") { OfSweep = KnownDataset.Flip };
+    internal static FieldDefault FlipDefault => new("false") { OfSweep = KnownDataset.Flip };
 
     [Setting(
         "dataset.crop",

@@ -9,7 +9,7 @@ namespace DivCo.Sweeps.Settings;
 /// </summary>
 public sealed record ImageReader(int Version)
 {
-    public static ImageReader Latest { get; } = new(Version: 1);
+    public static ImageReader Latest { get; } = new(Version: 2);
 
     public int MaxSide => Version == 0 ? 1 << 14 : 1 << 15;
 
@@ -19,6 +19,9 @@ public sealed record ImageReader(int Version)
 
     /// <summary>False to apply only the orientations that Skia finds.</summary>
     public bool ReadsAllOrientations => Version > 0;
+
+    /// <summary>True to keep long metadata from the libraries, and only search their text for the orientation.</summary>
+    public bool SkipsLongMetadata => Version > 1;
 
     /// <summary>True if a file that matches the patterns of both sides is paired with itself too.</summary>
     public bool PairsFilesWithThemselves => Version == 0;

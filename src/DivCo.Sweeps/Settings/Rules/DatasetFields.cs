@@ -9,6 +9,8 @@ public static class DatasetFields
 {
     public const string Path = "dataset.path";
 
+    public const string Flip = "dataset.flip";
+
     public static bool IsUpload(string path) => UploadName.Split(path).Sha256 is not null;
 
     /// <summary>Lists the paths in their order, each with the field that holds it.</summary>

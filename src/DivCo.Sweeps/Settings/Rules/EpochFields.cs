@@ -80,8 +80,7 @@ public static class EpochFields
         "dataset.name",
         "dataset.path",
         .. ImagePatterns.PatternFields,
-        "dataset.validation",
-        HoldOut.Path,
+        .. SplitFields.All,
     ];
 
     internal static FieldDefault StepsDefault =>

@@ -62,14 +62,8 @@ public sealed record KnownDataset(string Name, int? Images, params string[] Task
     internal static object Channels(SweepSpec spec) =>
         AllMatch(spec, set => set.Name == ImageFolder || set.Form?.Channels == 3) ? 3 : 1;
 
-    /// <summary>
-    /// Returns the default of <c>dataset.flip</c>: true for image folders of image-to-image tasks, as in the published
-    /// settings, and false if images have classes. Null for data sets that can't be mirrored.
-    /// </summary>
-    internal static object? Flip(SweepSpec spec) =>
-        AllMatch(spec, set => set.IsMirrored)
-            ? AllMatch(spec, set => set.Name == ImageFolder) && !HasClasses(spec)
-            : null;
+    /// <summary>Returns the default of <c>dataset.flip</c>. Null for data sets that can't be mirrored.</summary>
+    internal static object? Flip(SweepSpec spec) => AllMatch(spec, set => set.IsMirrored) ? false : null;
 
     /// <summary>
     /// Returns the default of <c>dataset.load_size</c>. Image-to-image tasks resize images to 9/8 of the model's size and then crop them,

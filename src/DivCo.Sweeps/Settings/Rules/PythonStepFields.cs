@@ -76,7 +76,7 @@ public static class PythonStepFields
     {
         var fix = path.Split('.') switch
         {
-            ["start_from" or "origin"] => StartAdvice,
+            ["start_from" or "origin" or Inheritance.Path] => StartAdvice,
             ["dataset", _] or ["model", "image_size" or "channels" or "input_channels"] => DataAdvice,
             ["evaluation" or "metrics", ..] =>
                 "compute the metrics in the function validate of your loop, for example with torchmetrics, and return them",

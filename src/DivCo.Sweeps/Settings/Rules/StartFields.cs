@@ -48,7 +48,7 @@ public static class StartFields
     /// <param name="spec">A <see cref="ResolvedSpec.Complete"/> spec.</param>
     internal static IEnumerable<Violation> Check(SweepSpec spec, FieldValues space)
     {
-        foreach (var path in spec.Parameters.Keys.Intersect(["start_from", "origin"]))
+        foreach (var path in spec.Parameters.Keys.Intersect(["start_from", "origin", Inheritance.Path]))
         {
             yield return new($"parameters.{path}", $"can't be searched; set {Field}, with one sweep for each source");
         }

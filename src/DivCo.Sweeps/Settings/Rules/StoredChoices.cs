@@ -9,7 +9,7 @@ public static class StoredChoices
     /// <param name="asked">A spec without its defaults.</param>
     public static SweepSpec Keep(SweepSpec asked, SweepSpec stored)
     {
-        var spec = OwnNetworkFields.KeepAssembly(HoldOut.Fill(asked, stored), stored).Clone();
+        var spec = OwnNetworkFields.KeepAssembly(OpenFields.FillStored(asked, stored), stored);
         spec.Trial ??= new();
         spec.Trial.Loader ??= stored.Trial.Loader;
         if (!new FieldValues(spec).IsSet(CheckpointSteps.Path) && stored.Trial.Checkpoint is { HasEvery: true } kept)

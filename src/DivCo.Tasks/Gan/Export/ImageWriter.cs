@@ -67,7 +67,7 @@ public sealed class ImageWriter(
 
         var tensors =
             file.Length <= MaxLatentBytes
-                ? Safetensors.Read(file, file.Length)
+                ? ForeignSafetensors.Read(file)
                 : throw new InvalidDataException($"has {file.Length} bytes; at most {MaxLatentBytes} are allowed");
         var found = string.Join(", ", tensors.Take(3).Select(tensor => $"[{string.Join(", ", tensor.Shape)}]"));
         float[][] latents =

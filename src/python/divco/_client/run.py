@@ -19,7 +19,7 @@ from divco._client.callbacks import Callback, check_callback
 from divco._client.modules import bind_arguments, pack_metric, pack_step
 from divco._client.settings import to_changes, to_mapping
 from divco._client.slips import Main, check_call, is_loop_setting
-from divco._client.sweep import Sweep, follow
+from divco._client.sweep import Sweep, Trial, follow
 from divco._core.keywords import suggest
 from divco._program import AnyPath, Json, call, to_options
 
@@ -63,7 +63,7 @@ def run(
     module: Callable[..., Module] | Module | str | None = None,
     *,
     data: AnyPath | DataLoader[Any] | Dataset[Any] | Data | None = None,
-    spec: AnyPath | Mapping[str, Any] | None = None,
+    spec: AnyPath | Mapping[str, Any] | Trial | None = None,
     arguments: Any = None,
     trainer: Mapping[str, Any] | None = None,
     metrics: Mapping[str, Module | str] | None = None,
@@ -98,7 +98,8 @@ def run(
         data: For a built-in task, a folder of images, which gets the settings of `divco init`. Name its `task`,
             or its files with patterns in `dataset`.
             For a loop that has no data of its own, a DataLoader, a Dataset or a `divco.Data`.
-        spec: A sweep file, or a dictionary with its content.
+        spec: A sweep file, or a dictionary with its content. Or a trial of a built-in task, such as `sweep.best`,
+            to train it on with its own settings and more `steps`, in its own results folder or cluster.
         arguments: The keywords of `main`, or of the LightningModule's class: None, booleans, numbers and strings, also
             in lists, tuples and dictionaries. Search them in `parameters`, as "NAME" or "NAME.KEY".
             If `main` takes one config instead, such as a Namespace, give that. If it parses the command line, give
@@ -149,6 +150,8 @@ def run(
     _check_sources(module, data, spec)
     if trainer is not None and module is None:
         raise TypeError("trainer= only applies to a LightningModule; give one as module=")
+    if isinstance(spec, Trial) and server is None and results == "results":
+        server, results = spec._sweep._server, spec._sweep._folder.parent
     if not isinstance(resume, (bool, str, type(None))):
         raise TypeError(f"resume: expected True, False or an id, found {resume!r}")
     if server is None and not wait:
@@ -226,8 +229,8 @@ def _check_sources(module: object, data: object, spec: object) -> None:
         )
     if isinstance(data, Mapping):
         raise TypeError("data: expected a folder, a DataLoader or a Dataset, found a dictionary; give a sweep as spec=")
-    if not isinstance(spec, (str, os.PathLike, Mapping, type(None))):
-        raise TypeError(f"spec: expected a sweep file or a dictionary with its content, found {spec!r:.60}")
+    if not isinstance(spec, (str, os.PathLike, Mapping, Trial, type(None))):
+        raise TypeError(f"spec: expected a sweep file, a dictionary with its content or a trial, found {spec!r:.60}")
     if isinstance(spec, (str, os.PathLike)) and os.path.isdir(os.path.expanduser(spec)):
         raise TypeError(f"spec: expected a sweep file, found the folder {spec}; give a folder of images as data=")
     if module is None and not isinstance(data, (str, os.PathLike, type(None))):
@@ -289,6 +292,8 @@ def _name_step(step: Any) -> str:
 def _describe_source(source: Any) -> str:
     if isinstance(source, Mapping):
         return to_mapping(source)
+    if isinstance(source, Trial):
+        return f"{source.id}@last"
     path: str = os.path.abspath(os.path.expanduser(source))
     os.stat(path)
     return path

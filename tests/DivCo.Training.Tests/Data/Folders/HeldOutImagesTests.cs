@@ -1,5 +1,6 @@
 using DivCo.Images;
 using DivCo.Images.Folders;
+using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 
 namespace DivCo.Training.Tests.Data.Folders;
@@ -88,6 +89,90 @@ public sealed class HeldOutImagesTests : IDisposable
         Assert.Equal((4, 3, 0), (report.Count, report.HeldBack, report.LeftOut.Count));
         Assert.Equal(6, FolderReport.Create(request).Count);
     }
+
+    [Theory]
+    [InlineData(2, 50, 9, 45)]
+    [InlineData(1, 50, 9, 0)]
+    [InlineData(2, 100, 1, 0)]
+    [InlineData(2, 11, 9, 0)]
+    [InlineData(2, 2000, 50, 1000)]
+    public void The_share_counts_over_all_classes(int version, int classes, int size, int heldOut)
+    {
+        var request = _tree.Request(DatasetKind.LabelledImages, 4) with { SplitVersion = version };
+        var parts = Enumerable.Range(0, classes).Select(number => ($"{number}", size)).ToList();
+        var counts = HeldOutShare.Divide(parts, request with { Validation = HeldOutShare.Choose(parts, request) });
+        Assert.Equal(heldOut, counts.Sum());
+        Assert.InRange(counts.Max(), 0, 1);
+    }
+
+    [Fact]
+    public void Small_classes_beside_a_large_one_get_their_share_and_keep_a_training_image()
+    {
+        var request = CreateLatest(DatasetKind.LabelledImages) with { Validation = 0.5 };
+        List<(string, int)> parts =
+        [
+            ("large", 1000),
+            .. Enumerable.Range(0, 200).Select(number => ($"{number}", 1 + (number % 2))),
+        ];
+        Assert.All(parts.Zip(HeldOutShare.Divide(parts, request)), one => Assert.True(one.Second < one.First.Item2));
+        Assert.InRange(HeldOutShare.Divide(parts, request with { Validation = 0.1 })[1..].Sum(), 10, 35);
+    }
+
+    [Fact]
+    public void A_small_domain_beside_a_large_one_gives_ten_images()
+    {
+        var request = CreateLatest(DatasetKind.ImageDomains);
+        List<(string, int)> parts = [("A", 150), ("B", 50_000)];
+        Assert.Equal(
+            10,
+            HeldOutShare.Divide(parts, request with { Validation = HeldOutShare.Choose(parts, request) })[0]
+        );
+    }
+
+    [Theory]
+    [InlineData("train/a test/a", null, "train/a", "")]
+    [InlineData("train/a test/a val/a", null, "train/a", "val/a")]
+    [InlineData("train/a train/test", null, "train/a train/test", "")]
+    [InlineData("a Test", "{class}/*", "a", "")]
+    [InlineData("one/a test/a one/testA", "**/*", "one/a", "")]
+    [InlineData("one test two", "{*|two}/*", "one", "two")]
+    [InlineData("train/a test/a", "{train|test}/{class}/*", "train/a", "test/a")]
+    [InlineData("train test", "test/*", "test", "")]
+    public void A_test_folder_is_only_used_if_a_pattern_names_it(
+        string folders,
+        string? pattern,
+        string training,
+        string validation
+    )
+    {
+        Array.ForEach(folders.Split(' '), folder => Add(folder, 1));
+        var request = CreateLatest(DatasetKind.LabelledImages) with { Patterns = new(Images: pattern) };
+        var root = new FolderTree(_tree.Root);
+        Assert.Equal(
+            (training, validation),
+            (Show(FolderLayout.Read(root, request)), Show(FolderLayout.FindTest(root, request)))
+        );
+
+        string Show(FolderLayout? layout) =>
+            string.Join(' ', layout?.Files.Select(file => Path.GetDirectoryName(root.NameOf(file.Path))) ?? []);
+    }
+
+    [Fact]
+    public void Beside_a_test_folder_the_validation_images_come_from_the_training_images()
+    {
+        Add("trainA", 8);
+        Add("trainB", 8);
+        Add("testA", 2);
+        Add("testB", 2);
+        var request = CreateLatest(DatasetKind.ImageDomains) with { Validation = 0.25, Split = Split.Test };
+        Assert.Equal(4, List(request).Count(path => path.Contains("/train", StringComparison.Ordinal)));
+    }
+
+    private DatasetRequest CreateLatest(DatasetKind kind) =>
+        _tree.Request(kind, 4) with
+        {
+            SplitVersion = SplitFields.LatestVersion,
+        };
 
     private DatasetRequest Request(DatasetKind kind) => _tree.Request(kind, 4) with { Validation = 0.25 };
 

@@ -1,3 +1,5 @@
+using System.IO.Compression;
+using System.Text;
 using DivCo.Images;
 using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
@@ -90,6 +92,58 @@ public sealed class SavedImagesTests : IDisposable
             [.. ImageDecoder.Decode(file, new PixelFormat(channels), reader).Levels];
     }
 
+    [Theory]
+    [InlineData("png")]
+    [InlineData("compressed png")]
+    [InlineData("webp")]
+    [InlineData("jpeg")]
+    public void A_long_XMP_list_reaches_no_library_and_the_orientation_still_counts(string kind)
+    {
+        var random = new Random(1);
+        var list = string.Concat(Enumerable.Range(0, 5000).Select(_ => $"<rdf:li>{random.GetHexString(32)}</rdf:li>"));
+        var xmp = Encoding.ASCII.GetBytes($"{list}<tiff:Orientation>6</tiff:Orientation>");
+        var format = Enum.Parse<SKEncodedImageFormat>(kind.Split(' ')[^1], ignoreCase: true);
+        var plain = File.ReadAllBytes(_tree.Add("plain", 1, 6, 4, format: format).File("plain"));
+        var file = kind switch
+        {
+            "png" => ImagePng.AddChunk(plain, [.. "iTXtXML:com.adobe.xmp\0\0\0\0\0"u8, .. xmp]),
+            "compressed png" => ImagePng.AddChunk(
+                plain,
+                [.. "iTXtXML:com.adobe.xmp\0\u0001\0\0\0"u8, .. Compress(xmp)]
+            ),
+            "webp" => Chunk("RIFF"u8, [.. plain[8..], .. Chunk("XMP "u8, [.. xmp, .. new byte[xmp.Length % 2]])]),
+            _ =>
+            [
+                .. plain[..2],
+                .. Segment([.. "Exif\0\0"u8, .. _exif]),
+                .. xmp.Chunk(60_000).SelectMany(Extend),
+                .. plain[2..],
+            ],
+        };
+
+        Assert.InRange(LeanImage.Create(file, ImageReader.Latest).Bytes.Length - plain.Length, 0, 100);
+        Assert.Same(file, LeanImage.Create(file, new(1)).Bytes);
+        var image = ImageDecoder.Decode(file);
+        Assert.Equal((4, 6), (image.Width, image.Height));
+        Assert.Equal((4, 6), ImageDecoder.SizeOf(_tree.Add("long", file).File("long"), ImageReader.Latest));
+
+        static byte[] Extend(byte[] part) => Segment([.. "http://ns.adobe.com/xmp/extension/\0"u8, .. part]);
+
+        static byte[] Segment(byte[] data) =>
+            [0xFF, 0xE1, (byte)((data.Length + 2) >> 8), (byte)(data.Length + 2), .. data];
+
+        static byte[] Compress(byte[] text)
+        {
+            using var packed = new MemoryStream();
+            using (var stream = new ZLibStream(packed, CompressionLevel.Fastest))
+            {
+                stream.Write(text);
+            }
+
+            return packed.ToArray();
+        }
+    }
+
     [Fact]
     public void A_WebP_whose_EXIF_has_the_prefix_of_JPEG_is_put_upright()
     {
@@ -107,9 +161,6 @@ public sealed class SavedImagesTests : IDisposable
 
         var image = ImageDecoder.Decode(Chunk("RIFF"u8, content));
         Assert.Equal((4, 6), (image.Width, image.Height));
-
-        static byte[] Chunk(ReadOnlySpan<byte> name, byte[] data) =>
-            [.. name, .. BitConverter.GetBytes(data.Length), .. data];
     }
 
     [Fact]
@@ -137,4 +188,7 @@ public sealed class SavedImagesTests : IDisposable
         _tree.Add("cat/1.jpg", jpeg.ToArray());
         Assert.Equal(1, FolderReport.Create(_tree.Request(DatasetKind.LabelledImages, Size)).Count);
     }
+
+    private static byte[] Chunk(ReadOnlySpan<byte> name, byte[] data) =>
+        [.. name, .. BitConverter.GetBytes(data.Length), .. data];
 }
