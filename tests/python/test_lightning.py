@@ -542,6 +542,21 @@ class TestRefusals:
         for hook in ("on_fit_start", "on_train_start", "on_train_epoch_start", "on_train_epoch_end"):
             self.refuse(modules, hook, "TensorDataset.tensors", steps=5, **{hook: double})
 
+    @pytest.mark.parametrize("hook", ["on_train_epoch_start", "on_validation_start"])
+    def test_a_hook_that_changes_a_list_in_the_dataset_unless_its_sweep_is_stored(self, modules, hook):
+        def reverse(self):
+            if self.current_epoch == 1:
+                self.trainer.train_dataloader.dataset.indices.reverse()
+
+        rows = Subset(modules.create_examples(20, seed=0), list(range(20)))
+        source = stand_in.imitate_bundle(type("Changed", (modules.Classifier,), {hook: reverse}))
+        source.data = divco.Data(DataLoader(rows, 4), validation=DataLoader(modules.create_examples(4, seed=1), 4))
+        source.fit = Fit(None, None, {"val_check_interval": 2})
+        with pytest.raises(StepError, match=r"changes Subset\.indices"):
+            stand_in.Trial(source, epochs=EPOCHS).train(9, audits=())
+        source.rules = 1
+        assert stand_in.Trial(source, epochs=EPOCHS).train(9, audits=()).step == 9
+
     def test_a_loader_that_reads_what_on_fit_start_sets(self, modules):
         members = {
             "setup": lambda self, stage: setattr(self, "size", 4),

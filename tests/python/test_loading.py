@@ -78,6 +78,30 @@ assert abs(best.load().validate()["result"] - best.metrics["result"]) < 1e-6
 assert Counter.count is method and __import__("helper") is helper
 """
 
+LATE_IMPORTS = {
+    "late_factor.py": "VALUE = 2",
+    "late_package/shift.py": "VALUE = 3",
+    "late_package/__init__.py": """
+import torch
+class Net(torch.nn.Linear):
+    def forward(self, x):
+        return 0 * super().forward(x) + len(x)
+    def read(self):
+        from .shift import VALUE
+        return VALUE
+""",
+    "script.py": """
+import divco, torch
+from late_package import Net
+def main():
+    net = Net(4, 1)
+    def validate():
+        import late_factor
+        return {"factor": late_factor.VALUE, "shift": net.read()}
+    return divco.Loop(lambda batch: net(batch).sum(), torch.ones(40, 4), validate=validate)
+""",
+}
+
 
 class Raised(nn.Linear):
     """Has extra state, and an attribute that the training changes."""
@@ -209,6 +233,25 @@ class TestLoadedStep:
         step = load_without_program(trial, adapt)
         assert describe_process() == before
         assert measure(step) == measure(trial.worker.step.module)
+
+    def test_an_import_inside_a_function_gets_the_stored_module(self, monkeypatch):
+        for name, text in LATE_IMPORTS.items():
+            pathlib.Path(name).parent.mkdir(exist_ok=True)
+            pathlib.Path(name).write_text(text)
+            os.utime(name, (1, 1))
+        monkeypatch.syspath_prepend(os.getcwd())
+        script = {"__name__": "__main__"}
+        exec(compile(LATE_IMPORTS["script.py"], os.path.abspath("script.py"), "exec"), script)
+        step = load_without_program(Trial(script["main"]).train(1), script["main"])
+
+        for name in ("late_factor.py", "late_package/shift.py"):
+            pathlib.Path(name).write_text("VALUE = 100")
+        present = {name: module for name, module in sys.modules.items() if name.startswith("late_")}
+        before = describe_process()
+        assert step.validate() == step.validate() == {"factor": 2, "shift": 3}
+        assert torch.compile(step.net, backend="eager", fullgraph=True)(X) == 1
+        assert describe_process() == before
+        assert {name: module for name, module in sys.modules.items() if name.startswith("late_")} == present
 
 
 @pytest.mark.long

@@ -326,11 +326,11 @@ class TestLoaders:
 
         def start(seat):
             with pytest.raises(StepError) as refusal:
-                forked_shards.Shard(seat, main)
+                forked_shards.Shard(seat, main).train(1)
             return str(refusal.value)
 
         found, _ = forked_shards.run_shards(2, start)
-        assert_mentions(found, "len(loader)", "test_scripts.py", "6", "3 steps", "DistributedSampler")
+        assert_mentions(found, "test_scripts.py", "DataLoader", "2 batches", "DistributedSampler", "takes_turns")
 
     @pytest.mark.parametrize(
         ("change", "name"),

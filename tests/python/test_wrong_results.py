@@ -19,7 +19,7 @@ from divco._core.errors import StepError
 from divco._script.calls import bind
 from forked_shards import Shard, run_shards
 from observed_project import Project, write_step
-from stand_in import STEPS, Trial
+from stand_in import STEPS, Trial, imitate_bundle
 from torch import nn
 from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDataset, SubsetRandomSampler
 
@@ -170,17 +170,42 @@ def with_schedule(loader):
 
 
 def with_print(loader):
-    print(f"{len(loader)} batches", len(loader))
+    print(f"{len(loader)} batches")
 
 
 def with_division(loader):
     return math.ceil(3 * len(loader) / 2)
 
 
-def start_two_shards(main, **options):
+def stepping(use, rows=lambda: torch.ones(24, 1), keep=lambda loader: None, **options):
+    """Returns a main whose step calls `use` with its loader, its number and the result of `keep`."""
+
+    def main():
+        loader = DataLoader(rows(), 2)
+        model = nn.Linear(1, 1)
+        kept = keep(loader)
+
+        def train_step(batch, step):
+            use(loader, step, kept)
+            return model(torch.ones(1)).sum()
+
+        return divco.Loop(train_step, loader, **options)
+
+    return main
+
+
+class Mixed(Dataset):
+    def __len__(self):
+        return 24
+
+    def __getitem__(self, index):
+        return torch.tensor([len(self) - index])
+
+
+def start_two_shards(main, steps=1, **options):
     def start(seat):
         try:
-            return Shard(seat, main, **options).probed["warnings"][:0]
+            return Shard(seat, main, **options).train(steps, audits=()).probed["warnings"][:0]
         except StepError as error:
             return str(error)
 
@@ -193,8 +218,8 @@ class TestLengths:
         [
             (with_schedule, False, True),
             (with_schedule, True, False),
-            (with_print, False, False),
-            (with_division, False, False),
+            (with_print, False, True),
+            (with_division, False, True),
         ],
     )
     def test_a_schedule_from_the_loader_of_two_shards_is_refused(self, use, is_distributed, is_refused):
@@ -207,7 +232,7 @@ class TestLengths:
         refusal = start_two_shards(main)
         assert bool(refusal) == is_refused
         if is_refused:
-            assert_mentions(refusal, "len(loader)", "test_wrong_results.py", "6", "3 steps", "DistributedSampler")
+            assert_mentions(refusal, "test_wrong_results.py", "2 batches", "DistributedSampler", "takes_turns=True")
 
     @pytest.mark.parametrize(("length", "is_refused"), [(18, True), (9, False)])
     @pytest.mark.parametrize("is_lambda", [False, True])
@@ -230,21 +255,45 @@ class TestLengths:
         refusal = start_two_shards(main, epochs=3)
         assert bool(refusal) == is_refused
         if is_refused:
-            assert_mentions(refusal, "total_steps" if is_lambda else "T_max", "18", "9 steps")
+            assert_mentions(refusal, "total_steps" if is_lambda else "T_max", "18", "2 batches")
 
-    def test_a_step_that_waits_for_the_last_batch_of_the_loader_is_refused(self):
-        def main():
-            loader = DataLoader(torch.ones(12, 1), 2)
-            model = torch.nn.Linear(1, 1)
+    @pytest.mark.parametrize(
+        ("main", "words"),
+        [
+            (stepping(lambda loader, step, _: (step + 1) % len(loader) == 0), "DataLoader"),
+            (stepping(lambda loader, step, _: step == 3 and len(loader)), "DataLoader"),
+            (stepping(lambda loader, *_: len(loader.dataset) // 2), "Tensor"),
+            (stepping(lambda loader, step, _: step == 3 and len(loader.dataset), Mixed), "Mixed"),
+            (stepping(lambda *_: None, keep=lambda loader: len(loader.dataset) // 2), "kept is 12"),
+        ],
+    )
+    def test_so_is_a_step_that_asks_for_a_length_or_has_the_batches_of_an_epoch(self, main, words):
+        assert_mentions(start_two_shards(main, steps=4), words, "2 batches")
 
-            def train_step(batch, batch_idx):
-                if batch_idx + 1 == len(loader):
-                    model.zero_grad()
-                return model(batch).sum()
+    def test_a_dataset_may_ask_for_its_own_length(self):
+        assert not start_two_shards(stepping(lambda loader, *_: loader.dataset[0], Mixed), steps=2)
 
-            return divco.Loop(train_step, loader)
+    def test_a_loop_that_confirms_the_turns_and_a_stored_sweep_may_use_the_length(self):
+        def use(loader, *_):
+            return len(loader)
 
-        assert_mentions(start_two_shards(main), "len(loader)", "6", "3 steps")
+        stored = imitate_bundle(stepping(use, keep=len))
+        stored.rules = 1
+        assert not start_two_shards(stored, steps=2)
+        assert not start_two_shards(stepping(use, keep=len, takes_turns=True), steps=2)
+
+    def test_the_check_returns_its_refusal_and_a_trial_with_a_checkpoint_goes_on(self):
+        def create(**options):
+            return stepping(lambda loader, *_: len(loader), **options)
+
+        def resume(seat):
+            shard = Shard(seat, create())
+            return shard.probed["refusals"], shard.load(1, checkpoint).train(3).step
+
+        checkpoint, _ = run_shards(2, lambda seat: Shard(seat, create(takes_turns=True)).train(1).save_all())
+        ([refusal], step), _ = run_shards(2, resume)
+        assert_mentions(refusal, "takes_turns")
+        assert step == 3
 
     def test_the_own_length_of_a_script_must_be_that_of_the_trial(self):
         def main(args=None, epochs=3):
@@ -336,10 +385,39 @@ def read():
 """
 
 
+ZOO = """
+import torch
+TABLE = {"default": torch.nn.ReLU(), "slope": torch.nn.LeakyReLU(0.1)}
+MODE = "slow"
+CACHE = {}
+class Config:
+    shared = {}
+    rate = 1
+    def go(self):
+        self.rate = 2
+    def choose(self, **values):
+        for key, value in values.items():
+            setattr(self, key, value)
+    def hurry(self):
+        _hurry()
+config = Config()
+def _hurry():
+    global MODE
+    MODE = "fast"
+def entry(name):
+    def add(function):
+        TABLE[name] = function
+    return add
+def look_up(name):
+    return CACHE.setdefault(name, 1)
+"""
+
+
 class TestImportedModules:
     def open(self, folder, top, construct="settings.read()"):
         project = Project(folder)
         project.write("settings.py", SETTINGS)
+        project.write("../site-packages/zoo.py", ZOO)
         project.write("overrides.py", "import settings\nsettings.WIDTH = 3")
         project.write("train.py", write_step(f"import settings\n{top}", construct))
         return project.open(project.pack())
@@ -360,11 +438,19 @@ class TestImportedModules:
             ("from settings import OPTIONS as chosen\nchosen.update(rate=2)", "settings.OPTIONS['rate'] is 2"),
             ("@settings.register\ndef hinge(): pass", "settings.LOSSES"),
             ("for key in ['WIDTH']: setattr(settings, key, 64)", "settings.WIDTH is 64"),
+            ("from zoo import TABLE as table\ntable.update(slope=nn.LeakyReLU(0.2))", "zoo.TABLE"),
+            ("import zoo\n@zoo.entry('own')\ndef own(): pass", "zoo.TABLE"),
+            ("import zoo\nzoo.Config.shared['a'] = 1", "zoo.Config.shared"),
+            ("import zoo\nzoo.config.go()", "zoo.config"),
+            ("from zoo import config\nconfig.choose(depth=3)", "zoo.config"),
+            ("from zoo import config\nconfig.rate = 3", "zoo.config"),
+            ("import zoo\ndef prepare(): zoo.config.hurry()\nprepare()", "zoo.MODE"),
+            ("torch.set_autocast_cache_enabled(False); torch.set_autocast_cpu_dtype(torch.half)", "cpu_dtype()"),
             ("nn.functional.relu = torch.tanh", "torch.nn.functional.relu"),
             ("nn.Linear.reset_parameters = lambda self: None", "Linear.reset_parameters"),
-            ("import numpy\nnumpy.seterr(over='raise')", "numpy.geterr()"),
-            ("from numpy import seterr as choose\nchoose(over='raise')", "geterr()"),
-            ("torch.hub.set_dir('/weights')", "get_dir()"),
+            ("import numpy\nnumpy.seterr(over='raise')", "numpy."),
+            ("from numpy import seterr as choose\nchoose(over='raise')", "numpy."),
+            ("torch.hub.set_dir('/weights')", "torch.hub._hub_dir"),
             ("nn.modules.module.register_module_forward_hook(lambda *_: None)", "_global_forward_hooks"),
         ],
     )
@@ -373,11 +459,21 @@ class TestImportedModules:
             self.open(folder, top)
         assert_mentions(raised.value, name, "inside main")
 
+    def test_so_is_an_entry_in_the_table_of_a_library(self, folder):
+        with pytest.raises(StepError, match="zoo.TABLE"):
+            self.open(folder, "import zoo\nzoo.TABLE['default'] = nn.Tanh()")
+
     def test_setters_that_change_no_result_or_have_not_run_or_also_run_in_main_pass(self, folder):
         top = """import numpy
 numpy.set_printoptions(precision=2); torch.set_printoptions(precision=2); torch.set_num_threads(1)
 torch.set_float32_matmul_precision("high"); torch.multiprocessing.set_sharing_strategy("file_system")
 if not settings.WIDTH: torch.set_grad_enabled(False)
+import zoo
+found = zoo.look_up("a"), zoo.TABLE["default"], sorted(nn.__dict__)
+torch.manual_seed(0); numpy.random.seed(0); torch.cuda.empty_cache(); torch.save(found[0], "found.pt")
+torch.distributions.Distribution.set_default_validate_args(False); torch.compiler.reset()
+layer = nn.Linear(1, 1); nn.init.zeros_(layer.bias); descent = torch.optim.Adam(layer.parameters())
+layer(torch.ones(1)).backward(); nn.utils.clip_grad_norm_(layer.parameters(), 1); descent.step(); layer.eval()
 def prepare(): numpy.seterr(over="raise")
 prepare()"""
         with numpy.errstate():

@@ -20,6 +20,9 @@ internal sealed class Claim(Contender trial, string group, int from, int to)
     /// <summary>True for further workers of a trial that has got exactly those before them, in this group.</summary>
     public bool IsNext => IsGrowth && trial.Seats.Count == from && trial.Seats[0].Device.Group == group;
 
+    /// <summary>True for running workers that get no time slice. They come first among the claims of their priority.</summary>
+    public bool KeepsItsTurn => trial.Request.LosesState && trial.IsRunning(this);
+
     /// <summary>The owner's <see cref="RecentUse"/> of the group.</summary>
     public double OwnerUse { get; set; }
 

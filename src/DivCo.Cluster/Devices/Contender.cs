@@ -185,6 +185,7 @@ internal sealed class Contender(DeviceRequest request, Lease? lease, DeviceMap m
             _ when Place > other.Place => "can use them, while they're too few for this trial",
             _ when request.Priority > other.Request.Priority => "has a higher priority",
             _ when request.MustRunAlone => "must run alone for a while",
+            _ when Claims[0].KeepsItsTurn => "would lose state in a pause",
             _ when request.Owner == other.Request.Owner => "was queued earlier",
             _ when Claims[0].Ahead < other.Claims[0].Ahead => "is within its owner's share",
             _ when Claims[0].OwnerUse < other.Claims[0].OwnerUse =>

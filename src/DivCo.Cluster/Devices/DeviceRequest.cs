@@ -40,6 +40,9 @@ public sealed record DeviceRequest(string TrialId, int Min, int Priority = 0)
     /// <summary>True if the trial needs servers that no other trial uses, because it may be crashing them.</summary>
     public bool MustRunAlone { get; init; }
 
+    /// <summary>True if the trial is known to keep state that no checkpoint holds, so that a pause would make it inexact.</summary>
+    public bool LosesState { get; init; }
+
     /// <summary>Selects which of a device's hardware classes counts.</summary>
     public TrialRuntime Runtime { get; init; }
 

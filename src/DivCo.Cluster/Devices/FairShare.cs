@@ -40,7 +40,8 @@ internal static class FairShare
 
         var queue = minimums
             .Concat(Alternate(growth))
-            .OrderBy(claim => (-claim.Trial.Request.Priority, !claim.Trial.Request.MustRunAlone, claim.Share))
+            .OrderBy(claim => (-claim.Trial.Request.Priority, !claim.Trial.Request.MustRunAlone))
+            .ThenBy(claim => (!claim.KeepsItsTurn, claim.Share))
             .ToList();
         var lastRunning = queue.FindLastIndex(claim => claim is { IsGrowth: false, Trial.HasLease: true });
         foreach (var (index, claim) in queue.Index())

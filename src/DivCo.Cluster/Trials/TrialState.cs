@@ -125,6 +125,7 @@ public sealed record TrialState
             ArrivedAt = ArrivedAt,
             PauseReason = PauseReason,
             MustRunAlone = Crashes.IsLastTry,
+            LosesState = CarriedWarning is not null,
             Runtime = TrainingWay.Of(Order.Trial).Runtime,
             Needs = GetNeeds(),
             Groups = new(ClusterFields.ReadGroups(Order.Resources)),

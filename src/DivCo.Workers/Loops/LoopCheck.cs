@@ -187,6 +187,8 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
             sweep = sweep with { Validates = sweep.Validates || rehearsal.Validates };
             sweep = sweep with { StepSummary = [.. sweep.StepSummary, .. summary] };
             sweep = GoalCheck.Apply(sweep, rehearsal.Validates, rehearsal.First);
+            var refusals = rehearsal.Refusals.Select(refusal => Violation.Parse(refusal, field));
+            sweep = sweep with { Refusals = [.. sweep.Refusals, .. refusals] };
             return sweep.With(
                 CheckSampler(sweep.Spec, rehearsal),
                 rehearsal.Warnings.Select(warning => Violation.Parse(warning, field))
@@ -233,6 +235,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         return new(
             replica.Summary,
             replica.Warnings,
+            replica.Refusals,
             new(replica.LossNames, replica.OptimizerCount),
             replica.Validates,
             replica.HasSampler,
@@ -249,6 +252,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
+        IReadOnlyList<string> Refusals,
         GoalCheck.FirstStep First,
         bool Validates,
         bool HasSampler,

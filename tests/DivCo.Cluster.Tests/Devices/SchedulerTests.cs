@@ -114,6 +114,18 @@ public sealed class SchedulerTests
     }
 
     [Fact]
+    public void A_trial_that_would_lose_state_gets_no_time_slice_but_pauses_for_a_higher_priority()
+    {
+        _pool.Ask(new("bob/0", 4) { Owner = "bob", LosesState = true });
+        _pool.Submit("ann", workers: 3);
+        _pool.MeasureDay();
+        Assert.Empty(_pool.Pauses);
+        Assert.Mentions(_pool.Explain("ann/0"), "bob/0", "lose state");
+        _pool.Submit("ops", priority: 1);
+        Assert.Equal("ann/0 ops/0", _pool.Running);
+    }
+
+    [Fact]
     public void Small_trials_borrow_idle_devices_but_cannot_starve_a_large_one()
     {
         _pool.Submit("ann");

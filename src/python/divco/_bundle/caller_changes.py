@@ -1,197 +1,198 @@
-"""Reads from the source of the script that calls divco.run what it may have changed in its imported modules.
+"""Finds the variables of imported modules that the code around divco.run can have changed.
 
-A worker imports each module anew, and never runs the script's top. A variable may also differ there because its module
-reads the clock or the rank, so only this shows whether a difference is the script's work.
+A worker imports each module anew, and never runs the script's top. Its variables may also differ because of a clock, a
+rank or a cache, so it only compares those that this code reaches. Each name in the code stands for its present value.
 """
 
-from __future__ import annotations
-
 import ast
+import builtins
 import contextlib
 import inspect
-import itertools
 import linecache
 import sys
 import traceback
 import types
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from divco._bundle import library_setters
+from divco._bundle.library_variables import CALL, Place, is_harmless, is_library, locate_attribute, locate_objects
 from divco._bundle.own_modules import parse
 from divco._bundle.sources import is_own
 
-ANY = "*"
-
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_SPACES = (types.ModuleType, type)
+_METHODS = (types.FunctionType, types.MethodDescriptorType, classmethod, staticmethod)
+
+_Variables = Mapping[str, Any]
 
 
 class CallerChanges:
-    """The changes of the user's running code, and of the own functions that it calls.
+    """Reads the user's running code, the own functions that it calls, and those of libraries whose results it drops.
 
     Args:
-        texts: The sources of the bundle, by their paths.
+        bundled: The files that the workers import too.
         step: The name of the function that the workers call themselves.
 
     Attributes:
-        assigned: The names of the variables, attributes and keys that get a value.
-        used: The names of the objects that get a member, or whose methods are called.
-        opened: The names of the objects that get attributes with computed names. `ANY` for a use of `globals`.
-        libraries: The present value of each attribute of a library that gets one, by its module and its path there.
-        setters: The same for the settings of each library's setter that is called, by the setter's name.
+        names: The names of the global variables and attributes that get a value.
+        objects: The objects that can have changed in any way, by their ids. Each table that the code names is one.
+        assigned: The present value of each variable of a library to which the user's own code assigns.
+        reached: The same for all other variables of libraries that can have changed.
     """
 
-    def __init__(self, texts: Mapping[str, bytes], step: str):
-        self.assigned: set[str] = set()
-        self.used: set[str] = set()
-        self.opened: set[str] = set()
-        self.libraries: dict[tuple[str, str], object] = {}
-        self.setters: dict[str, dict[tuple[str, str], object]] = {}
-        self._functions: dict[str, list[tuple[ast.AST, Mapping[str, Any]]]] = {}
-        self._waiting: list[tuple[ast.AST, Mapping[str, Any]]] = []
-        self._aliases: dict[str, str] = {}
-        self._sources: dict[str, set[str]] = {}
-        self._called = {step}
-        for text in texts.values():
-            self._add_definitions(parse(text), {})
-        for frame, _ in traceback.walk_stack(sys._getframe()):
-            if is_own(frame.f_code.co_filename):
-                self._add_frame(frame, texts)
-        for scope, variables in self._waiting:
-            for node in _list_running(scope):
-                self._add_node(node, variables)
-        while new := {one for name in self.used for one in self._sources.get(name, ())} - self.used:
-            self.used.update(new)
-        self.opened.update([self._aliases[name] for name in self.opened & self._aliases.keys()])
+    def __init__(self, bundled: Collection[str], step: str):
+        self.names: set[str] = set()
+        self.objects: dict[int, object] = {}
+        self.assigned: dict[Place, object] = {}
+        self.reached: dict[Place, object] = {}
+        self._step = step
+        self._followed: set[tuple[object, int]] = set()
+        for nodes, variables in _list_running(bundled):
+            self._read(nodes, variables)
+        reached = self.reached | dict(locate_objects(self.objects))
+        self.reached = {place: one for place, one in reached.items() if not is_harmless(".".join(place))}
 
-    def _add_frame(self, frame: types.FrameType, bundled: Collection[str]) -> None:
-        code = frame.f_code
-        variables = {**frame.f_globals, **frame.f_locals}
-        cells = frame.f_globals.get("In")  # a notebook's earlier cells
-        sources = ["".join(linecache.getlines(code.co_filename)), *(cells if type(cells) is list else ())]
-        trees = [tree for source in sources if isinstance(source, str) and (tree := parse(source.encode()))]
-        for tree in trees:
-            self._add_definitions(tree, frame.f_globals)
-            self._waiting += [] if code.co_filename in bundled and code.co_name != "<module>" else [(tree, variables)]
-        self._waiting += [(node, variables) for node, _ in self._functions.get(code.co_name, ())]
-        for module in frame.f_globals.values() if code.co_name == "<module>" else ():
-            file = vars(module).get("__file__") if type(module) is types.ModuleType else None
-            if is_own(file) and file not in bundled and (top := parse("".join(linecache.getlines(str(file))).encode())):
-                self._add_definitions(top, vars(module))
-                self._waiting.append((top, vars(module)))
-
-    def _add_definitions(self, tree: ast.AST | None, variables: Mapping[str, Any]) -> None:
-        for node in ast.walk(tree) if tree else ():
-            if isinstance(node, _FUNCTIONS):
-                self._functions.setdefault(node.name, []).append((node, variables))
-            elif isinstance(node, ast.ClassDef):
-                starts = [one for one in node.body if isinstance(one, _FUNCTIONS) and one.name == "__init__"]
-                self._functions.setdefault(node.name, []).extend((one, variables) for one in starts)
-            elif isinstance(node, ast.alias) and node.asname:
-                self._aliases[node.asname] = node.name
-                self._sources.setdefault(node.asname, set()).add(node.name)
-
-    def _add_node(self, node: ast.AST, variables: Mapping[str, Any]) -> None:
-        if isinstance(node, ast.Global):
-            self.assigned.update(node.names)
-        elif isinstance(node, ast.AugAssign):
-            self.used.update(_list_names(node.target))
-        elif isinstance(node, (ast.Assign, ast.For)):
-            targets, value = (node.targets, node.value) if isinstance(node, ast.Assign) else ([node.target], node.iter)
-            for name in (one.id for target in targets for one in ast.walk(target) if isinstance(one, ast.Name)):
-                self._sources.setdefault(name, set()).update(_list_sources(value))
-        elif isinstance(node, (ast.Attribute, ast.Subscript)) and not isinstance(node.ctx, ast.Load):
-            self._add_assignment(_list_names(node), variables if isinstance(node, ast.Attribute) else {})
-        elif isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
-            for decorator in node.decorator_list:
-                self._add_call(_list_names(decorator), ())
-                self._add_setter(_list_names(decorator), variables)
-        elif isinstance(node, ast.Call):
-            self._add_call(_list_names(node.func), node.args)
-            self._add_setter(_list_names(node.func), variables)
+    def _read(self, nodes: list[ast.AST], variables: _Variables) -> None:
+        module = sys.modules.get(str(variables.get("__name__")))
+        is_in_library = is_library(str(variables.get("__name__")))
+        for node in nodes:
+            for decorator in getattr(node, "decorator_list", ()):
+                self._add_call(getattr(decorator, "func", decorator), [], variables, is_for_effect=True)
             match node:
+                case ast.Expr(ast.Call(function, arguments)) | ast.withitem(ast.Call(function, arguments)):
+                    self._add_call(function, arguments, variables, is_for_effect=True)
+                case ast.Call(ast.Name("globals")):
+                    self.objects[id(module)] = module
                 case ast.Call(ast.Name("setattr"), [holder, ast.Constant(str(key)), _]):
-                    self._add_assignment([*_list_names(holder), key], variables)
-                case ast.Call(ast.Name("setattr" | "vars"), [holder, *_]):
-                    self.used.update(_list_names(holder))
-                    self.opened.update(_list_names(holder)[-1:])
-                case ast.Call(ast.Attribute(ast.Call(ast.Name("globals")), "update")):
-                    self.opened.add(ANY)
+                    self._add_assignment(_resolve(holder, variables), key, is_in_library)
+                case ast.Call(function, arguments):
+                    self._add_call(function, arguments, variables, is_for_effect=False)
+                case ast.Global(keys):
+                    for key in keys:
+                        self._add_assignment(module, key, is_in_library)
+                case ast.Attribute(holder, key, ast.Store() | ast.Del()):
+                    self._add_assignment(_resolve(holder, variables), key, is_in_library)
+                    self._add_object(holder if _is_object(_resolve(holder, variables)) else node, variables)
+                case ast.Attribute(changed, "__dict__") | ast.Subscript(changed, _, ast.Store() | ast.Del()):
+                    self._add_object(changed, variables)
+                case ast.AugAssign(changed):
+                    self._add_object(changed, variables)
+                case ast.Attribute() | ast.Name() if isinstance(_resolve(node, variables), (dict, list, set)):
+                    self._add_object(node, variables)
 
-    def _add_call(self, names: list[str], arguments: Iterable[ast.AST]) -> None:
-        self.used.update(names[:-1])
-        self.opened.update(holder for holder, key in itertools.pairwise(names) if key == "__dict__")
-        name = self._aliases.get(names[-1], names[-1]) if names else ""
-        if name in self._functions:
-            self.used.update(one for argument in arguments for one in _list_names(argument)[-1:])
-        if name not in self._called:
-            self._called.add(name)
-            for function, variables in self._functions.get(name, ()):
-                inner = [node for node in ast.walk(function) if isinstance(node, _FUNCTIONS)]  # as in a decorator
-                self._waiting += [(node, variables) for node in inner]
+    def _add_assignment(self, holder: object, key: str, is_in_library: bool) -> None:
+        self.names.update([] if is_in_library else [key])
+        if (place := locate_attribute(holder, key)) and hasattr(holder, key):  # that line may not have run
+            (self.reached if is_in_library else self.assigned)[place] = getattr(holder, key)
 
-    def _add_setter(self, names: list[str], variables: Mapping[str, Any]) -> None:
-        holder = variables.get(names[0]) if names else None
-        if len(names) == 1 and inspect.isroutine(holder):
-            names = ["", self._aliases.get(names[0], names[0])]
-            holder = sys.modules.get(getattr(holder, "__module__", ""))
-        for name in names[1:-1]:
-            holder = getattr(holder, name, None) if isinstance(holder, types.ModuleType) else None
-        if isinstance(holder, types.ModuleType) and _locate_in_library(holder, names[-1]):
-            for module, key, value in library_setters.list_settings(holder, names[-1]):
-                self.setters.setdefault(names[-1], {})[module, key] = value
+    def _add_object(self, node: ast.AST, variables: _Variables) -> None:
+        """Also adds the objects that hold it, up to the variable of a module or a class."""
+        value = _resolve(node, variables)
+        if not isinstance(value, (type(None), int, float, str)) and not locate_attribute(value, ""):
+            self.objects[id(value)] = value
+        if isinstance(node, ast.Attribute) and _is_object(holder := _resolve(node.value, variables)):
+            self._add_object(node.value, variables)
+        elif isinstance(node, ast.Attribute) and _is_object(value) and not node.attr.startswith("__"):
+            self.reached |= {place: value} if (place := locate_attribute(holder, node.attr)) else {}
 
-    def _add_assignment(self, names: list[str], variables: Mapping[str, Any]) -> None:
-        self.assigned.update(names[-2:] if names[-1] in ("__defaults__", "__kwdefaults__") else names[-1:])
-        self.opened.update(holder for holder, key in itertools.pairwise(names) if key == "__dict__")
-        self.opened.update([ANY] if names[0] == "globals" else [])
-        self.used.update(names[:-1])
-        with contextlib.suppress(LookupError, AttributeError):  # that line may not have run
-            holder = variables[names[0]]
-            for name in names[1:-1]:
-                holder = getattr(holder, name) if isinstance(holder, (type, types.ModuleType)) else None
-            if place := _locate_in_library(holder, names[-1]):
-                self.libraries[place] = getattr(holder, names[-1])
+    def _add_call(self, node: ast.AST, arguments: list[ast.expr], variables: _Variables, is_for_effect: bool) -> None:
+        """A library's function whose result is used may fill a cache, so it doesn't count."""
+        called = _resolve(node, variables)
+        owner = called.__self__ if inspect.ismethod(called) or inspect.isbuiltin(called) else None
+        if is_for_effect and _is_object(owner):
+            self.objects[id(owner)] = owner
+        if is_for_effect and inspect.isbuiltin(called) and isinstance(node, ast.Attribute):
+            self._add_getter(_resolve(node.value, variables), node.attr)
+
+        function = _find_function(called)
+        if function and not self._should_follow(function, is_for_effect):
+            return
+        for argument in arguments if function or called is setattr or called is vars else ():
+            self._add_object(argument, variables)
+        if function and (function, id(owner)) not in self._followed:
+            self._followed.add((function, id(owner)))
+            self._read(_list_nodes(_parse_function(function.__code__), True), _list_variables(function, owner))
+
+    def _should_follow(self, function: types.FunctionType, is_for_effect: bool) -> bool:
+        if is_own(function.__code__.co_filename):
+            return function.__name__ != self._step
+        module = str(function.__module__)
+        return is_for_effect and is_library(module) and not is_harmless(f"{module}.{function.__name__}")
+
+    def _add_getter(self, holder: object, setter: str) -> None:
+        """An extension has no variables to compare."""
+        getter = setter.replace("set", "get", 1)
+        if getter != setter and (place := locate_attribute(holder, getter + CALL)):
+            with contextlib.suppress(Exception):  # it's missing, or needs arguments
+                self.reached[place] = getattr(holder, getter)()
 
 
-def _list_running(scope: ast.AST) -> Iterator[ast.AST]:
-    """Yields the nodes of a file or a function, without the bodies of its inner functions."""
-    waiting = list(ast.iter_child_nodes(scope))
-    for node in waiting:
-        yield node
-        waiting += node.decorator_list if isinstance(node, _FUNCTIONS) else ast.iter_child_nodes(node)
+def _list_running(bundled: Collection[str]) -> Iterator[tuple[list[ast.AST], _Variables]]:
+    """Yields the own functions and scripts that are running, and the top of each module that no worker imports."""
+    tops: dict[str, _Variables] = {}
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        code = frame.f_code
+        if is_own(code.co_filename) and code.co_name != "<module>":
+            yield _list_nodes(_parse_function(code), False), {**frame.f_globals, **frame.f_locals}
+        elif is_own(code.co_filename):
+            modules = [vars(one) for one in frame.f_globals.values() if type(one) is types.ModuleType]
+            tops |= {str(one["__file__"]): one for one in modules if is_own(one.get("__file__"))}
+        tops |= {code.co_filename: frame.f_globals} if is_own(code.co_filename) else {}
+    for file, variables in tops.items():
+        cells = variables["In"] if type(variables.get("In")) is list else []  # those of a notebook
+        if file not in bundled or variables.get("__name__") == "__main__":
+            for source in ["".join(linecache.getlines(file)), *cells]:
+                yield _list_nodes(getattr(parse(str(source).encode()), "body", []), False), variables
 
 
-def _list_names(node: ast.AST) -> list[str]:
-    """Returns the names and keys of an expression such as settings.OPTIONS["rate"], from the left."""
-    match node:
-        case ast.Name(name):
-            return [name]
-        case ast.Attribute(holder, name) | ast.Subscript(holder, ast.Constant(str(name))):
-            return [*_list_names(holder), name]
-        case ast.Subscript(holder):
-            return [*_list_names(holder), ""]
-        case ast.Call(function):
-            return _list_names(function)
+def _find_function(called: Any) -> types.FunctionType | None:
+    """Returns None unless a call runs code in Python."""
+    routine = called.__init__ if isinstance(called, type) else called  # type: ignore[misc]
+    function = inspect.unwrap(getattr(routine, "__func__", routine)) if inspect.isroutine(routine) else None
+    return function if inspect.isfunction(function) else None
+
+
+def _parse_function(code: types.CodeType) -> list[ast.stmt]:
+    with contextlib.suppress(OSError):  # it has no source
+        source = inspect.getsource(code)
+        tree = parse(f"if True:\n{source}".encode() if source[0].isspace() else source.encode())
+        return next((node.body for node in ast.walk(tree) if isinstance(node, _FUNCTIONS)), []) if tree else []
     return []
 
 
-def _list_sources(node: ast.AST) -> list[str]:
-    """Returns the names of the objects that an expression's value may be a part of."""
-    if isinstance(node, (ast.Tuple, ast.List)):
-        return [name for part in node.elts for name in _list_sources(part)]
-    return _list_names(node)
+def _list_nodes(body: list[ast.stmt], enters_functions: bool) -> list[ast.AST]:
+    """The inner function of a decorator has run, unlike that of running code, such as main."""
+    nodes: list[ast.AST] = list(body)
+    for node in nodes:
+        is_closed = isinstance(node, _FUNCTIONS) and not enters_functions
+        nodes += node.decorator_list if is_closed else ast.iter_child_nodes(node)  # type: ignore[attr-defined]
+    return nodes
 
 
-def _locate_in_library(holder: object, key: str) -> tuple[str, str] | None:
-    """Leaves out Python's own modules, which describe this process, and PyTorch's switches, which travel anyway."""
-    if isinstance(holder, types.ModuleType):
-        module, path = holder.__name__, key
-    elif isinstance(holder, type) and "<" not in holder.__qualname__:
-        module, path = holder.__module__, f"{holder.__qualname__}.{key}"
-    else:
-        return None
-    package = module.partition(".")[0]
-    file = getattr(sys.modules.get(package), "__file__", None)
-    is_other = package in (*sys.stdlib_module_names, "__main__", "divco") or module.startswith("torch.backends")
-    return None if is_other or not file or is_own(file) else (module, path)
+def _list_variables(function: types.FunctionType, owner: object) -> _Variables:
+    """Returns the values that a function's names have before it runs."""
+    code = function.__code__
+    variables = function.__globals__ | dict.fromkeys((*code.co_varnames, *code.co_cellvars))
+    variables |= {name: sys.modules.get(name) for name in code.co_varnames if name in code.co_names}  # its imports
+    for name, cell in zip(code.co_freevars, function.__closure__ or ()):
+        with contextlib.suppress(ValueError):  # it has no value
+            variables[name] = cell.cell_contents
+    return variables | dict.fromkeys(code.co_varnames[:1], owner)
+
+
+def _resolve(node: ast.AST, variables: _Variables) -> Any:
+    """Returns the value of an expression such as zoo.config.rate. None if only running some code would show it."""
+    match node:
+        case ast.Name(name):
+            return variables.get(name, vars(builtins).get(name))
+        case ast.Attribute(part, name) if (holder := _resolve(part, variables)) is not None:
+            found = inspect.getattr_static(holder, name, None)
+            with contextlib.suppress(Exception):  # that line may not have run
+                return getattr(holder, name) if isinstance(holder, _SPACES) or isinstance(found, _METHODS) else found
+        case ast.Call(function) if isinstance(kind := _resolve(function, variables), type):
+            return kind  # a new object has the methods of its class
+    return None
+
+
+def _is_object(value: object) -> bool:
+    return not isinstance(value, (*_SPACES, type(None), int, float, str))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import argparse
+import contextvars
 import dataclasses
 import enum
 import functools
 import hashlib
 import importlib
 import pathlib
+import pkgutil
 import re
 import sys
 import types
@@ -19,8 +21,8 @@ import numpy
 import torch
 
 from divco._bundle import stored_names
-from divco._bundle.caller_changes import ANY, CallerChanges
-from divco._bundle.library_setters import CALL
+from divco._bundle.caller_changes import CallerChanges
+from divco._bundle.library_variables import CALL, is_library
 from divco._bundle.sources import is_own
 
 _ATOMS = (type(None), bool, int, float, complex, enum.Enum, pathlib.PurePath, torch.dtype, torch.device)
@@ -40,26 +42,18 @@ def pack_variables(modules: Collection[str], names: Collection[str], changes: Ca
     values: dict[str, str] = {}
     touched: dict[str, list[str]] = {}
     for module in sorted(modules):
-        is_open = module.rpartition(".")[2] in changes.opened or (ANY in changes.opened and _names_globals(module))
-        for path, value in _list_variables(module, names):
+        for path, holder, value in _list_variables(module, names):
             described = _describe(path, value)
-            name = path.rpartition(".")[2]
-            is_mutable = not isinstance(value, (*_ATOMS, str, bytes, type, types.FunctionType))
-            is_whole = (is_mutable and name in changes.used) or is_open
-            own = [one for one in described if is_whole or changes.assigned & _split(one.removeprefix(module))]
+            is_whole = id(holder) in changes.objects or id(value) in changes.objects
+            own = [one for one in described if is_whole or changes.names & _split(one.removeprefix(module))]
             touched.setdefault(module, []).extend(own)
             values |= {one: text for one, text in described.items() if one in own or not _is_computed(text)}
     libraries = [
-        [module, path, value if type(value) in _SENT else _describe_whole(value)]
-        for (module, path), value in sorted(changes.libraries.items())
+        [*place, value if type(value) in _SENT else _describe_whole(value)]
+        for place, value in sorted(changes.assigned.items())
     ]
-    setters = [
-        [setter, module, key, _describe_whole(value)]
-        for setter, settings in sorted(changes.setters.items())
-        for (module, key), value in settings.items()
-        if setter not in names  # otherwise, the workers call it too
-    ]
-    return {"names": sorted(names), "values": values, "touched": touched, "libraries": libraries, "setters": setters}
+    reached = [[*place, _describe_whole(value, is_deep=True)] for place, value in sorted(changes.reached.items())]
+    return {"names": sorted(names), "values": values, "touched": touched, "libraries": libraries, "reached": reached}
 
 
 class Comparison:
@@ -76,6 +70,7 @@ class Comparison:
         self._touched: Mapping[str, list[str]] = packed.get("touched", {})
         self._refused: list[str] = []
         self._others: list[str] = []
+        self._unequal: list[list[str]] = []
 
     @property
     def refusals(self) -> list[str]:
@@ -94,10 +89,16 @@ class Comparison:
                 setattr(holder, key, value)
             elif (here := _describe_whole(getattr(holder, key)) if hasattr(holder, key) else _ABSENT) != value:
                 self._refused.append(_describe_change(f"{module}.{path}", value, here))
-        for setter, module, key, value in self._packed.get("setters", ()):
-            setting: Any = getattr(importlib.import_module(module), key.removesuffix(CALL), None)
-            if (here := _describe_whole(setting() if key.endswith(CALL) else setting)) != value:
-                self._refused.append(_describe_change(f"after {setter}(), {module}.{key}", value, here))
+        self._unequal = [one for one in self._packed.get("reached", ()) if _describe_library(*one[:2]) != one[2]]
+
+    def compare_libraries(self) -> list[str]:
+        """Returns refusals. Call it after the setup, which may have made the same changes as the caller."""
+        changes = [
+            _describe_change(f"{module}.{path}", value, str(here))
+            for module, path, value in self._unequal
+            if (here := _describe_library(module, path)) not in (value, None)
+        ]
+        return _explain(changes, "Change it inside main")
 
     def compare_imported(self, is_late: bool = False) -> None:
         """Compares the own modules that were imported since the last call.
@@ -109,7 +110,7 @@ class Comparison:
         for module in sorted(self._waiting & sys.modules.keys()):
             self._waiting.remove(module)
             here: dict[str, str] = {}
-            for path, value in _list_variables(module, set(self._packed["names"])):
+            for path, _, value in _list_variables(module, set(self._packed["names"])):
                 here |= _describe(path, value)
             touched = self._touched.get(module, [])
             for path in dict.fromkeys([*touched, *(() if is_late else here)]):
@@ -128,10 +129,15 @@ def _explain(changes: list[str], advice: str) -> list[str]:
     ]
 
 
-def _names_globals(module: str) -> bool:
-    members = getattr(sys.modules.get(module), "__dict__", {}).values()
-    functions = [one for one in members if type(one) is types.FunctionType and one.__module__ == module]
-    return any("globals" in one.__code__.co_names for one in functions)
+def _describe_library(module: str, path: str) -> str | None:
+    """Returns None if this machine lacks the library, which then can't matter."""
+    try:
+        value = pkgutil.resolve_name(f"{module}:{path.removesuffix(CALL)}")
+    except ImportError:
+        return None
+    except AttributeError:
+        return _ABSENT
+    return _describe_whole(value() if path.endswith(CALL) else value, is_deep=True)
 
 
 def _split(path: str) -> set[str]:
@@ -143,8 +149,8 @@ def _is_computed(text: str) -> bool:
     return text.startswith(f"{_HASHED}array")
 
 
-def _describe_whole(value: object) -> str:
-    found = _describe("", value)
+def _describe_whole(value: object, is_deep: bool = False) -> str:
+    found = _describe("", value, is_deep)
     return found[""] if len(found) == 1 else _hash([type(value).__name__, found])
 
 
@@ -158,17 +164,18 @@ def _describe_change(path: str, packed: str, here: str) -> str:
     return f"{path} is {packed} in your process, but {here} in the workers"
 
 
-def _list_variables(module: str, names: Collection[str]) -> Iterator[tuple[str, object]]:
+def _list_variables(module: str, names: Collection[str]) -> Iterator[tuple[str, object, object]]:
+    """Yields the path, the holder and the value of the variables of a module and of its classes."""
     for name, value in list(getattr(sys.modules.get(module), "__dict__", {}).items()):
         if name in names and not name.startswith("__"):
-            yield f"{module}.{name}", value
+            yield f"{module}.{name}", sys.modules[module], value
         if isinstance(value, type) and value.__module__ == module:
             members = [(key, one) for key, one in vars(value).items() if key in names and not key.startswith("__")]
-            yield from ((f"{module}.{name}.{key}", one) for key, one in members)
+            yield from ((f"{module}.{name}.{key}", value, one) for key, one in members)
 
 
-def _describe(path: str, root: object) -> dict[str, str]:
-    """Describes a value, and the values in it. Of an object that is no setting, only its class counts."""
+def _describe(path: str, root: object, is_deep: bool = False) -> dict[str, str]:
+    """Describes a value, and the values in it. Of a library's object, only its class counts, unless `is_deep`."""
     found = {}
     pending = [(path, root)]
     for path, value in pending:
@@ -181,7 +188,7 @@ def _describe(path: str, root: object) -> dict[str, str]:
             if type(value) is types.FunctionType and is_own(value.__code__.co_filename):
                 defaults = [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
                 found |= {f"{path}.defaults": _describe_other(defaults)} if defaults else {}
-        elif (members := _list_members(value)) is not None and len(pending) + len(members) <= _MOST_VALUES:
+        elif (members := _list_members(value, is_deep)) is not None and len(pending) + len(members) <= _MOST_VALUES:
             found[path] = f"a {type(value).__name__} with {len(members)} entries"
             pending += [(path + key, member) for key, member in members]
         else:
@@ -199,19 +206,23 @@ def _describe_other(value: Any) -> str:
         return _hash([one if isinstance(one, (*_ATOMS, str)) else type(one).__name__ for one in parts])
     if isinstance(value, functools.partial):
         return _describe_whole((value.func, value.args, value.keywords))
+    if isinstance(value, contextvars.ContextVar):
+        return _describe_whole(value.get(None))
     if isinstance(value, (types.BuiltinFunctionType, types.ModuleType)):
         return str(value.__name__)
     return f"a {type(value).__name__}"
 
 
-def _list_members(value: object) -> list[tuple[str, object]] | None:
+def _list_members(value: object, is_deep: bool) -> list[tuple[str, object]] | None:
     if isinstance(value, (list, tuple, dict)) and len(value) > _MOST_VALUES:
         return None
     if isinstance(value, (list, tuple)):
         return [(f"[{index}]", item) for index, item in enumerate(value)]
     if isinstance(value, dict) and all(isinstance(key, (str, int)) for key in value):
         return [(f"[{key!r}]", item) for key, item in value.items()]
-    if _is_settings(value):
+    if _is_settings(value) or (
+        is_deep and is_library(str(type(value).__module__)) and getattr(value, "__dict__", None)
+    ):
         return [(f".{name}", member) for name, member in getattr(value, "__dict__", {}).items()]
     return None
 

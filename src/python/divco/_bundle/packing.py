@@ -156,6 +156,7 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "names_other_gpu": any(map(_OTHER_GPU.fullmatch, identity.texts)),
         "variables": variables,
         "is_strict": True,
+        "rules": 2,
     }
     if request.is_step and imported_files is None:
         plots = plot_style.read() if {"matplotlib", "pylab", "seaborn"} & set(libraries) else {}

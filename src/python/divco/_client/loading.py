@@ -13,6 +13,7 @@ from divco._child.training.optimizers import AVERAGE
 from divco._child.training.step import Step
 from divco._client import comparison
 from divco._client.local_worker import LocalWorker
+from divco._client.stored_imports import StoredImports
 from divco._core import tensors
 from divco._core.errors import ChangedError, StepError, add_note, format_names
 from divco._core.placement import Redirection
@@ -108,6 +109,7 @@ class _Loader(LocalWorker):
     def _load_bundle(self, file: int) -> bundle.Bundle:
         source = super()._load_bundle(file)
         source.skip_data()
+        self.cleanup.enter_context(StoredImports(source).creating())
         return source
 
     def _create_redirection(self) -> Redirection:

@@ -184,6 +184,7 @@ class ProbeResult(TypedDict):
     proof: StateProof
     weights: list[TensorForm]
     optimizer: list[TensorForm]
+    refusals: list[str]
 
 
 class ChecksRole(Protocol):

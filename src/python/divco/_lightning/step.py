@@ -203,6 +203,11 @@ class LightningStep(nn.Module):
         steps = skipped_steps + self.trainer.val_check_batch
         return None if math.isinf(steps) else int(steps)
 
+    def may_validate(self, step: int, batch_idx: int) -> bool:
+        """Returns True if `val_check_interval` makes a step validate."""
+        counted = step if self.trainer.check_val_every_n_epoch is None else batch_idx
+        return self.validates and (counted + 1) % self.trainer.val_check_batch == 0
+
     def list_validation_loaders(self) -> list[object]:
         """Returns them as the user has given them, and as Lightning reads them. Call it only if `validates`."""
         loop = self._validation_loop

@@ -68,6 +68,8 @@ class Loop(nn.Module):
         validate_every: The steps between two validations. By default, each epoch ends with one. If the data have no
             length, the default is 1,000.
         per_shard: The names of the networks of which each shard has its own weights.
+        takes_turns: True if your code knows that a step takes one batch for each shard. With several shards and no
+            `DistributedSampler`, it may only then use `len(loader)`, or the number of the loader's batches.
 
     Raises:
         TypeError: A function isn't callable, `validate` needs a batch or keeps an iterator, or `data` has a
@@ -79,6 +81,8 @@ class Loop(nn.Module):
     divco_body = "train_step"
     """The name of the attribute that trains one step. A worker trains any module that has this name."""
 
+    divco_takes_turns = False
+
     def __init__(
         self,
         train_step: Callable[..., Any],
@@ -87,6 +91,7 @@ class Loop(nn.Module):
         validate: Callable[..., Any] | None = None,
         validate_every: int | None = None,
         per_shard: str | Sequence[str] = (),
+        takes_turns: bool = False,
     ):
         super().__init__()
         if not callable(train_step):
@@ -98,6 +103,8 @@ class Loop(nn.Module):
             raise StepError("\n".join(refusals))
 
         self.per_shard = per_shard
+        if takes_turns:  # load() compares the attributes with those that a sweep has stored
+            self.divco_takes_turns = True
         self.validate_every = validate_every
         training_data = data.train if isinstance(data, Data) else data
         own = vars(self)

@@ -1,6 +1,7 @@
 """Reverses `encoding.py`. It creates only data, but may move the user's objects, so its JSON must be trusted."""
 
 import collections
+import enum
 from collections.abc import Callable
 from typing import Any
 
@@ -10,7 +11,7 @@ from torch import Tensor, nn
 from divco._core import split, tensors
 from divco._core.compiled import respell
 from divco._core.lost import Lost
-from divco._state import objects
+from divco._state import objects, tables
 from divco._state.captured import is_same_form
 from divco._state.catalog import Catalog, Names
 from divco._state.encoding import Node, can_copy, can_create
@@ -46,6 +47,10 @@ class Decoder:
             return self._packs[node["same"]][node["index"]] if "index" in node else self._by_id[node["same"]]
         if "link" in node:
             return None if self.is_kept(node) else self._decode_link(node)
+        if "member" in node:
+            return _find_member(*node["member"])
+        if "table" in node:
+            return self._remember(node, tables.from_data(self.decode(node["table"])))
 
         original = self._originals.objects.get(node["origin"])
         if "is_array" in node:
@@ -168,6 +173,15 @@ class Decoder:
             original[...] = stored
             return original
         return stored.copy()
+
+
+def _find_member(kind: str, name: str) -> object:
+    """Imports and creates nothing: the newest Enum of that name must exist already."""
+    kinds: list[Any] = [enum.Enum]
+    for base in kinds:
+        kinds += type.__subclasses__(base)
+    named = [one for one in kinds if f"{one.__module__}.{one.__qualname__}" == kind]
+    return named[-1].__members__[name] if named else Lost(f"{kind}.{name}", "a member of an Enum that isn't imported")
 
 
 def _find_data_class(name: str) -> Any:

@@ -13,12 +13,15 @@ None, numbers and strings stand for themselves. Any other value is a node with s
     like              for a layer that the training has created, such as a copy, the link of one of its class
     lost              the place and the kind of an object that no checkpoint holds, for its placeholder
     is_unwrapped      marks the original of a module that the state otherwise holds in torch.compile's wrapper
+    member            the names of an Enum and of one of its members, if that has no link
+    table             the labels and the columns of a DataFrame or a Series
     value             the name of an immutable type, with its `content`
 
 Items of one form are packed, so that a long log or a pool costs no Python code for each item.
 """
 
 import collections
+import enum
 import functools
 import itertools
 import operator
@@ -32,7 +35,7 @@ from torch import Tensor, nn
 from divco._core import lost, split, tensors
 from divco._core.compiled import unwrap
 from divco._core.errors import StepError
-from divco._state import objects
+from divco._state import objects, tables
 from divco._state.catalog import Catalog, Names
 from divco._state.object_graph import is_opaque
 from divco._state.values import CONVERTERS, NUMBERS
@@ -119,6 +122,8 @@ class Encoder:
             return {"lost": list(lost.describe(value))}
         if reference := self._find_reference(value):
             return reference
+        if issubclass(kind, enum.Enum) and value.name in kind.__members__:
+            return {"member": [f"{kind.__module__}.{kind.__qualname__}", value.name]}
         try:
             return self._encode_content(value, path)
         except UnstorableError as error:
@@ -138,6 +143,8 @@ class Encoder:
             node |= self._encode_tensor(value, path)
         elif kind is numpy.ndarray:
             node |= self._encode_array(value, path)
+        elif tables.is_storable(value):
+            node["table"] = self.encode(tables.to_data(value), path)
         else:
             node |= self._encode_object(value, path)
         return node

@@ -121,6 +121,9 @@ class FoundValues:
                 self._catalog.add_members(value)
                 self._writable.add(id(value))
 
+        for record in self._libraries.list_record_classes():
+            self._catalog.links.add(f"class {record.__module__}.{record.__qualname__}", record)
+
         # The walk notices a change in a DTensor's part, but a checkpoint needs the whole tensor.
         dtensors = [value for _, value in first.reached if split.is_split(value)]
         self._by_part = {

@@ -1,5 +1,7 @@
 """Tells the places that libraries keep for themselves from those on which the user's code may depend."""
 
+import dataclasses
+import sys
 import types
 from collections.abc import Iterable
 from typing import Any
@@ -18,8 +20,15 @@ class LibraryPlaces:
 
     def __init__(self, reached: Iterable[tuple[str, Any]]):
         kinds = [(path, type(value)) for path, value in reached]
-        foreign = set(filter(is_of_library, {kind for _, kind in kinds}))
-        self._paths = {str(strip_key(path)) for path, kind in kinds if kind in foreign}
+        self._foreign = set(filter(is_of_library, {kind for _, kind in kinds}))
+        self._paths = {str(strip_key(path)) for path, kind in kinds if kind in self._foreign}
+
+    def list_record_classes(self) -> list[type]:
+        """Returns the named tuples and dataclasses in the objects' classes and modules. Their instances are data."""
+        bases = {base for kind in self._foreign for base in kind.__mro__ if not objects.is_standard(base.__module__)}
+        holders = {*bases, *(sys.modules.get(base.__module__, object) for base in bases)}
+        kinds = [one for holder in holders for one in vars(holder).values() if issubclass(type(one), type)]
+        return [kind for kind in kinds if issubclass(kind, tuple) or dataclasses.is_dataclass(kind)]
 
     def is_dispensable(self, name: str, change: Change) -> bool:
         """Returns True if a place keeps its value from the setup when its new one isn't data.

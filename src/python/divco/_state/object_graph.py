@@ -22,7 +22,7 @@ from torch import Tensor, nn
 from divco._bundle.sources import is_own
 from divco._core import split, tensors
 from divco._core.compiled import unwrap
-from divco._state import objects
+from divco._state import objects, tables
 from divco._state.objects import GENERATORS
 from divco._state.places import ABSENT
 
@@ -234,8 +234,8 @@ def name_key(key: object) -> str:
 
 
 def _is_special(key: object) -> bool:
-    """Python and torch.compile keep their own data under such names."""
-    return type(key) is str and key.startswith(("__", "_dynamo"))
+    """Python, torch.compile and pandas keep their own data under such names."""
+    return type(key) is str and key.startswith(("__", "_dynamo", "_item_cache"))
 
 
 def is_opaque(kind: type) -> bool:
@@ -341,7 +341,10 @@ class Snapshot:
                 self.uncopied.append((path, value))
             elif id(value) not in skipped and (copy := _find_copy(value)):
                 is_container = copy is _DictionaryCopy and id(value) not in self.owners
-                self._copies[id(value)] = _OrderedCopy(path, value) if is_container else copy(path, value)
+                if tables.is_table(owner := self.owners.get(id(value))):
+                    self._copies[id(value)] = _TableCopy(path, owner)
+                else:
+                    self._copies[id(value)] = _OrderedCopy(path, value) if is_container else copy(path, value)
 
         room = _MOST_COPIED_BYTES if copies_arrays else 0
         needed = set(map(id, list_needed())) if sum(array.nbytes for _, array in arrays) > room else set()
@@ -587,6 +590,24 @@ class _OrderedCopy(_DictionaryCopy):
         for key in filter(now.__contains__, self.old):
             self.write(key, ABSENT)
             self.write(key, now[key])
+
+
+class _TableCopy(_DictionaryCopy):
+    """The attributes of a DataFrame or a Series. A shallow copy stands for its manager, which changes in place."""
+
+    def __init__(self, path: str, table: Any):
+        self._table = table
+        super().__init__(path, vars(table))
+
+    def read(self) -> dict[object, object]:
+        return super().read() | {tables.MANAGER: tables.copy(self._table)}
+
+    def is_same(self, old: Any, new: Any) -> bool:
+        return tables.are_equal(old, new) if tables.is_table(old) else super().is_same(old, new)
+
+    def write(self, key: object, value: Any) -> None:
+        super().write(key, tables.copy(value)._mgr if key == tables.MANAGER and tables.is_table(value) else value)
+        self.holder.get("_item_cache", {}).clear()
 
 
 class _ClassCopy(_Copy):

@@ -1,115 +1,118 @@
-"""Finds calls of `len(loader)` where it isn't the number of steps in an epoch, because a step takes several batches."""
+"""Refuses a loop that may count the loader's batches as steps, although its shards take them in turns."""
 
-import ast
 import contextlib
-import dataclasses
-import linecache
 import sys
 import types
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
-from unittest import mock
 
+from torch import Tensor, nn
 from torch.utils.data import DataLoader
 
-from divco._bundle.own_modules import parse
 from divco._bundle.sources import is_own
-from divco._core.errors import PRIVATE_FILES
+from divco._child.data.cursor import Plan
+from divco._child.data.feed import Feed
+from divco._core.errors import StepError
+from divco._core.replacing import NOTHING, Replacing
+from divco._state import object_graph, objects
 
-_SHOWING = frozenset({"critical", "debug", "error", "format", "info", "log", "print", "tqdm", "trange", "warning"})
+_METHODS_OF_DATA = ("__getitem__", "__getitems__", "__iter__")
+_FEWEST_BATCHES = 10
+"""Code has too many other uses for smaller numbers."""
 
-
-@dataclasses.dataclass(frozen=True)
-class _Call:
-    """A line that has asked for a loader's length. `numbers` has the whole numbers among its variables."""
-
-    loader: object
-    length: int
-    file: str
-    line: int
-    numbers: dict[str, int]
+_MOST_VARIABLES = 200
+"""A larger dictionary holds data, such as a vocabulary."""
 
 
 class LengthCalls:
-    """The calls of `len` on DataLoaders. Only later does a step show which loader has its training data."""
+    """The calls of `len` in the user's own code. Only the end of the setup shows which loader has the training data.
 
-    def __init__(self) -> None:
-        self._calls: dict[tuple[int, str, int], _Call] = {}
+    Args:
+        start_refusals: Gets an error about the setup or about the first rehearsal.
+    """
+
+    def __init__(self, start_refusals: list[str]):
+        self._start_refusals = start_refusals
+        self._is_collecting = False
+        self._asked: dict[int, tuple[object, str]] = {}
+        self._forbidden: list[Any] = []
+        self._turns = 1
 
     @contextlib.contextmanager
-    def watching(self) -> Iterator[None]:
-        count = DataLoader.__len__
-
-        def count_and_note(loader: DataLoader[Any]) -> int:
-            length = count(loader)
-            caller = sys._getframe(1)
-            while caller.f_code.co_name == "__len__" and caller.f_back:  # an object around the loader
-                caller = caller.f_back
-            key = (id(loader), caller.f_code.co_filename, caller.f_lineno)
-            if key not in self._calls and not key[1].startswith(PRIVATE_FILES):
-                self._calls[key] = _Call(loader, length, key[1], key[2], _list_numbers(caller))
-            return length
-
-        with mock.patch.object(DataLoader, "__len__", count_and_note):
+    def watching(self, kinds: Iterable[Any] = (DataLoader,)) -> Iterator[None]:
+        """Notes the calls for the instances of some classes."""
+        with contextlib.ExitStack() as stack:
+            for kind in kinds:
+                with contextlib.suppress(TypeError):  # a list or an array can't get another method
+                    stack.enter_context(Replacing(kind, __len__=self._wrap(kind.__len__)))
             yield
 
-    def list_refusals(self, trained: list[DataLoader[Any]], batches: int) -> list[str]:
-        """Returns an error if the user's code computes with a training loader's length, and a step takes `batches`."""
-        calls = [call for call in self._select(trained, batches) if is_own(call.file) and _computes(call, batches)]
-        return [_explain(call, batches) for call in calls[:1]]
+    def forbid(self, feed: Feed, module: nn.Module) -> None:
+        """Checks the setup. From now on, `refusing` checks the steps."""
+        self._turns = feed.plan.turns
+        if self._turns == 1 or feed.source.is_shuffled_by_divco or getattr(module, "divco_takes_turns", True):
+            return
+        loaders = feed.source.list_loaders()
+        parts = [part for loader in loaders for part in objects.list_loader_parts(loader) if hasattr(part, "__len__")]
+        if feed.objects.changes or any(id(part) not in feed.objects.unshared for part in parts):
+            self._forbidden = parts  # otherwise, no step can reach them
+        reasons = [*self._list_calls(loaders), *_list_counts(module, feed.plan)]
+        self._start_refusals += map(self._explain, reasons[:1])
 
-    def list_warnings(self, trained: list[DataLoader[Any]], batches: int) -> list[str]:
-        """Like `list_refusals`, for the calls of libraries, which may mean the batches."""
-        return [_explain(call, batches) for call in self._select(trained, batches) if _computes(call, batches)][:1]
+    def collecting(self) -> Replacing:
+        """Surrounds the first rehearsal, in which `refusing` raises nothing."""
+        return Replacing(self, _is_collecting=True)
 
-    def _select(self, trained: list[DataLoader[Any]], batches: int) -> list[_Call]:
-        return [call for call in self._calls.values() if batches > 1 and any(call.loader is one for one in trained)]
+    def refusing(self) -> contextlib.AbstractContextManager[None]:
+        """Surrounds the body and the validation. Raises StepError if they ask for a length of the training data."""
+        return self._refusing() if self._forbidden and not self._start_refusals else NOTHING
 
+    @contextlib.contextmanager
+    def _refusing(self) -> Iterator[None]:
+        with self.watching(set(map(type, self._forbidden))):
+            yield
+        if calls := self._list_calls(self._forbidden):
+            if not self._is_collecting:
+                raise StepError(self._explain(calls[0]))
+            self._start_refusals.append(self._explain(calls[0]))
+        self._asked.clear()
+        self._forbidden = [part for part in self._forbidden if type(part) is not Tensor]  # that would slow each step
 
-def _list_numbers(frame: types.FrameType) -> dict[str, int]:
-    return {name: value for name, value in {**frame.f_globals, **frame.f_locals}.items() if type(value) is int}
+    def _wrap(self, count: Any) -> Any:
+        def count_and_note(data: object) -> Any:
+            caller = sys._getframe(1)
+            while caller.f_code.co_name == "__len__" and caller.f_back:  # an object around the data
+                caller = caller.f_back
+            if is_own(caller.f_code.co_filename) and caller.f_code.co_name not in _METHODS_OF_DATA:
+                self._asked.setdefault(id(data), (data, f"{caller.f_code.co_filename}:{caller.f_lineno}"))
+            return count(data)
 
+        return count_and_note
 
-def _computes(call: _Call, batches: int) -> bool:
-    """Returns False if a line only shows or tests the length, or divides it by the number of shards."""
-    tree = parse("".join(linecache.getlines(call.file)).encode())
-    nodes = list(ast.walk(tree)) if tree else []
-    lengths = {node for node in nodes if _name_called(node) == "len" and getattr(node, "lineno", None) == call.line}
-    excused = {part for node in nodes for root in _list_excused(node, call, batches) for part in ast.walk(root)}
-    return not lengths or not lengths <= excused
+    def _list_calls(self, parts: Iterable[object]) -> list[str]:
+        calls = [self._asked[id(part)] for part in parts if id(part) in self._asked]
+        return [f"{line} asks for the length of the training's {type(data).__name__}" for data, line in calls]
 
-
-def _list_excused(node: ast.AST, call: _Call, batches: int) -> list[ast.AST]:
-    match node:
-        case ast.BinOp(left, ast.Div() | ast.FloorDiv(), right):
-            texts = [ast.unparse(part) for part in ast.walk(right) if isinstance(part, ast.expr)]
-            names_shards = any(word in text.lower() for text in texts for word in ("shards", "world_size"))
-            is_count = ast.unparse(right) == str(batches) or call.numbers.get(ast.unparse(right)) == batches
-            return [left] if names_shards or (is_count and "accum" not in texts[0].lower()) else []
-        case ast.Assert() | ast.JoinedStr():
-            return [node]
-        case ast.If(test) if not _awaits_last_batch(test):
-            return [test]
-    return [node] if _name_called(node) in _SHOWING and not ast.unparse(node).startswith(("math.", "np.")) else []
-
-
-def _awaits_last_batch(test: ast.expr) -> bool:
-    """Returns True for a test such as `batch_idx + 1 == len(loader)`, which no step would pass."""
-    comparisons = [node for node in ast.walk(test) if isinstance(node, ast.Compare)]
-    texts = [ast.unparse(node) for node in comparisons]
-    return any("batch_idx" in text and "len(" in text and "%" not in text for text in texts)
-
-
-def _name_called(node: ast.AST) -> str | None:
-    match node:
-        case ast.Call(ast.Name(name) | ast.Attribute(_, name)):
-            return name
-    return None
+    def _explain(self, reason: str) -> str:
+        return (
+            f"{reason}, but each step takes {self._turns} batches, so an epoch has len(loader) / {self._turns} steps. "
+            "Give the DataLoader a DistributedSampler, as under torchrun. Or divide each number of steps by "
+            f"{self._turns}, and confirm that with divco.Loop(..., takes_turns=True)"
+        )
 
 
-def _explain(call: _Call, batches: int) -> str:
-    return (
-        f"len(loader) at {call.file}:{call.line} is {call.length}, but each step takes {batches} of those batches, so "
-        f"an epoch has {call.length / batches:g} steps, and a schedule or a mean from that length would be wrong. "
-        f"Give the DataLoader a DistributedSampler, as under torchrun, or write math.ceil(len(loader) / {batches})"
-    )
+def _list_counts(module: nn.Module, plan: Plan) -> Iterator[str]:
+    """Yields the variables that count the batches of an epoch or of all, with or without the partial ones."""
+    length = plan.length or 0
+    epochs = [1] * (length >= _FEWEST_BATCHES) + [plan.epochs or 0]
+    spans = [
+        (count * (length - 1), count * length) for count in epochs if count and length - 1 > (plan.epoch_steps or 0)
+    ]
+    layers = {id(vars(layer)) for layer in module.modules() if not object_graph.is_own_class(type(layer))}
+    for path, holder in object_graph.walk({"": module}) if spans else ():
+        variables = holder if type(holder) is dict and len(holder) <= _MOST_VARIABLES else {}
+        if type(holder) is types.CellType:
+            variables = {path.rpartition(".")[2]: objects.read_cell(holder)}
+        for name, value in variables.items() if id(holder) not in layers else ():
+            if type(value) in (int, float) and any(least <= value <= most for least, most in spans):
+                yield f"{name} is {value}, which is about the number of batches in an epoch or in the training"

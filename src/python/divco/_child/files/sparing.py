@@ -16,6 +16,7 @@ from unittest import mock
 
 from divco._child.files import handles, journal, opening
 from divco._child.files.block import Block, is_spared, list_paths
+from divco._child.patches import wandb_logs
 from divco._child.process import user_warnings
 from divco._core import audit_events
 
@@ -80,7 +81,7 @@ def sparing_files(kind: str = journal.CALL, keeps_new: bool = False) -> Iterator
     # TensorBoard's thread may not have written the events of the first try.
     events = contextlib.nullcontext() if kind == journal.REPEAT else _dropping_events()
     try:
-        with handles.muting_logs(is_spared), events, _noting(block):
+        with handles.muting_logs(is_spared), events, wandb_logs.muting(), _noting(block):
             yield
         has_failed = False
     finally:

@@ -32,7 +32,6 @@ class Checks(messages.ChecksRole):
     """The rehearsals of a training, and the experiments on its NaNs.
 
     Attributes:
-        is_strict: False if a result that is known to be wrong only gets a warning.
         first_proof: The proof of the probe, if that can stand for the new child in the audit of the first step.
     """
 
@@ -42,7 +41,6 @@ class Checks(messages.ChecksRole):
     constructor: Constructor
     device: Device
     length_calls: LengthCalls
-    is_strict: bool
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
 
@@ -96,7 +94,7 @@ class Checks(messages.ChecksRole):
             idle[:] = made_up.list_idle()
 
         training.peek(0)
-        with self.length_calls.watching():
+        with self.length_calls.collecting():
             with self.constructor.source.reads.watch_variables():
                 rounding = made_up.check_rounding()
                 proof = self.rehearsals.rehearse(0, observe, prepare)
@@ -105,10 +103,6 @@ class Checks(messages.ChecksRole):
             self.state.wrappers.is_complete = True
             self.first_proof = proof if is_new_child else None
             self.device.check()
-        loaders = training.feed.source.list_loaders()
-        if self.is_strict and (refusals := self.length_calls.list_refusals(loaders, training.feed.plan.turns)):
-            raise StepError(refusals[0])
-        lengths = self.length_calls.list_warnings(loaders, training.feed.plan.turns)
         length = self.constructor.length
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
@@ -116,10 +110,11 @@ class Checks(messages.ChecksRole):
             "optimizers": len(training.optimizers.entries),
             "first_validation": training.validation.first_step,
             "summary": step_summary.describe(training) + self.constructor.describe(),
-            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *lengths, *rare],
+            "warnings": [*self.constructor.source.list_warnings(), *rounding, *absent, *rare],
             "proof": proof,
             "weights": files[0],
             "optimizer": files[1],
+            "refusals": training.start_refusals,
         }
 
     def learn_wrappers(self) -> None:
@@ -143,6 +138,7 @@ class Checks(messages.ChecksRole):
             return self.rehearsals.prove_trained()
 
     def audit(self, *, step: int, may_train: bool, span_file: int) -> messages.AuditResult:
+        self.trainer.training.check_start(step)
         self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None

@@ -29,7 +29,6 @@ from divco._core.errors import NotingStep, StepError
 from divco._core.fixed_data import FixedData
 from divco._core.replacing import NOTHING
 from divco._lightning.step import LightningStep
-from divco._script.loop import Loop
 
 
 @dataclasses.dataclass
@@ -41,7 +40,8 @@ class Runner:
     Attributes:
         common: The result of `take_first_weights`.
         check_inputs: Raises StepError if the training has changed a value that the data read.
-        noting_reads: Surrounds the body and the validation.
+        noting_reads, refusing_lengths: Surround the body and the validation.
+        start_refusals: The errors that only keep a trial from starting. One with a checkpoint may be of a stored sweep.
         is_strict: False to let a loop change its Dataset.
     """
 
@@ -56,12 +56,14 @@ class Runner:
     check_inputs: Callable[[], None]
     validation: Validation
     noting_reads: Callable[[], contextlib.AbstractContextManager[None]]
+    refusing_lengths: Callable[[], contextlib.AbstractContextManager[None]]
+    start_refusals: list[str]
     is_strict: bool
 
     def __post_init__(self) -> None:
         self.recent = RecentBatches(self.feed)
         self._fixed_sampler = FixedData(self.feed.source.sampler, may_read=True)
-        self._changes = self.feed.objects.changes if self.is_strict and isinstance(self.step.module, Loop) else None
+        self._changes = self.feed.objects.changes if self.is_strict else None
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -94,6 +96,9 @@ class Runner:
             taken = feed.take(step)
             self.recent.note(step, taken)
             is_thorough = is_checked or taken.is_last_batch or taken.batch_idx == 0
+            is_thorough |= isinstance(self.step.module, LightningStep) and self.step.module.may_validate(
+                step, taken.batch_idx
+            )
             with (
                 self._refusing_changes(self.step.body, is_thorough),
                 feed.objects.refusing_changes(self.step.body) if is_checked else NOTHING,
@@ -120,6 +125,11 @@ class Runner:
         with NotingStep(step), self.collectives.connected(), interruption.allowed():
             return self.feed.peek(step)
 
+    def check_start(self, step: int) -> None:
+        """Call it before a real step. Raises StepError for the first one if there are `start_refusals`."""
+        if step == 0 and self.start_refusals:
+            raise StepError("\n".join(self.start_refusals))
+
     def check(self) -> None:
         """Raises StepError if the steps so far have changed a switch, the parameters, or the inputs of the data."""
         self.switches.check(self.step.body)
@@ -135,7 +145,7 @@ class Runner:
     def _validate(self, step: int, taken: Taken, record: Record) -> None:
         if self.validation.is_due(step + 1, taken):
             self.step.leftovers.rescue_gradients()
-            with self.noting_reads(), self._refusing_changes("validate", True):
+            with self.noting_reads(), self.refusing_lengths(), self._refusing_changes("validate", True):
                 record.validation = self.validation.run(step + 1, taken.epoch)
         else:
             record.validation = self.validation.take_from_lightning()
@@ -150,6 +160,7 @@ class Runner:
         with (
             self.step.split.settling(self.step.body) if is_split else NOTHING,
             self.noting_reads(),
+            self.refusing_lengths(),
             torch.enable_grad(),
             self._fixed_sampler.checking(self.step.body),
             self._mean.following_passes(),
