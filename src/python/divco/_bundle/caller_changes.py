@@ -81,19 +81,26 @@ class CallerChanges:
                     self._add_object(node, variables)
 
     def _add_assignment(self, holder: object, key: str, is_in_library: bool) -> None:
-        self.names.update([] if is_in_library else [key])
+        if not is_in_library:
+            self.names.add(key)
         if (place := locate_attribute(holder, key)) and hasattr(holder, key):  # that line may not have run
-            (self.reached if is_in_library else self.assigned)[place] = getattr(holder, key)
+            values = self.reached if is_in_library else self.assigned
+            values[place] = getattr(holder, key)
 
     def _add_object(self, node: ast.AST, variables: _Variables) -> None:
         """Also adds the objects that hold it, up to the variable of a module or a class."""
         value = _resolve(node, variables)
         if not isinstance(value, (type(None), int, float, str)) and not locate_attribute(value, ""):
             self.objects[id(value)] = value
-        if isinstance(node, ast.Attribute) and _is_object(holder := _resolve(node.value, variables)):
+        if not isinstance(node, ast.Attribute):
+            return
+
+        holder = _resolve(node.value, variables)
+        place = locate_attribute(holder, node.attr)
+        if _is_object(holder):
             self._add_object(node.value, variables)
-        elif isinstance(node, ast.Attribute) and _is_object(value) and not node.attr.startswith("__"):
-            self.reached |= {place: value} if (place := locate_attribute(holder, node.attr)) else {}
+        elif place and _is_object(value) and not node.attr.startswith("__"):
+            self.reached[place] = value
 
     def _add_call(self, node: ast.AST, arguments: list[ast.expr], variables: _Variables, is_for_effect: bool) -> None:
         """A library's function whose result is used may fill a cache, so it doesn't count."""
@@ -107,11 +114,13 @@ class CallerChanges:
         function = _find_function(called)
         if function and not self._should_follow(function, is_for_effect):
             return
-        for argument in arguments if function or called is setattr or called is vars else ():
-            self._add_object(argument, variables)
+        if function or called is setattr or called is vars:
+            for argument in arguments:
+                self._add_object(argument, variables)
         if function and (function, id(owner)) not in self._followed:
             self._followed.add((function, id(owner)))
-            self._read(_list_nodes(_parse_function(function.__code__), True), _list_variables(function, owner))
+            nodes = _list_nodes(_parse_function(function.__code__), enters_functions=True)
+            self._read(nodes, _list_variables(function, owner))
 
     def _should_follow(self, function: types.FunctionType, is_for_effect: bool) -> bool:
         if is_own(function.__code__.co_filename):
@@ -132,17 +141,21 @@ def _list_running(bundled: Collection[str]) -> Iterator[tuple[list[ast.AST], _Va
     tops: dict[str, _Variables] = {}
     for frame, _ in traceback.walk_stack(sys._getframe()):
         code = frame.f_code
-        if is_own(code.co_filename) and code.co_name != "<module>":
-            yield _list_nodes(_parse_function(code), False), {**frame.f_globals, **frame.f_locals}
-        elif is_own(code.co_filename):
+        if not is_own(code.co_filename):
+            continue
+        if code.co_name == "<module>":
             modules = [vars(one) for one in frame.f_globals.values() if type(one) is types.ModuleType]
             tops |= {str(one["__file__"]): one for one in modules if is_own(one.get("__file__"))}
-        tops |= {code.co_filename: frame.f_globals} if is_own(code.co_filename) else {}
+        else:
+            yield _list_nodes(_parse_function(code), enters_functions=False), {**frame.f_globals, **frame.f_locals}
+        tops[code.co_filename] = frame.f_globals
+
     for file, variables in tops.items():
         cells = variables["In"] if type(variables.get("In")) is list else []  # those of a notebook
         if file not in bundled or variables.get("__name__") == "__main__":
             for source in ["".join(linecache.getlines(file)), *cells]:
-                yield _list_nodes(getattr(parse(str(source).encode()), "body", []), False), variables
+                body = getattr(parse(str(source).encode()), "body", [])
+                yield _list_nodes(body, enters_functions=False), variables
 
 
 def _find_function(called: Any) -> types.FunctionType | None:

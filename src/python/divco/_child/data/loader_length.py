@@ -104,15 +104,23 @@ class LengthCalls:
 def _list_counts(module: nn.Module, plan: Plan) -> Iterator[str]:
     """Yields the variables that count the batches of an epoch or of all, with or without the partial ones."""
     length = plan.length or 0
-    epochs = [1] * (length >= _FEWEST_BATCHES) + [plan.epochs or 0]
-    spans = [
-        (count * (length - 1), count * length) for count in epochs if count and length - 1 > (plan.epoch_steps or 0)
-    ]
+    if length - 1 <= (plan.epoch_steps or 0):
+        return
+    epochs = [plan.epochs] if plan.epochs else []
+    if length >= _FEWEST_BATCHES:
+        epochs.append(1)
+
+    spans = [(count * (length - 1), count * length) for count in epochs]
+    for name, value in _list_variables(module) if spans else ():
+        if type(value) in (int, float) and any(least <= value <= most for least, most in spans):
+            yield f"{name} is {value}, which is about the number of batches in an epoch or in the training"
+
+
+def _list_variables(module: nn.Module) -> Iterator[tuple[str, object]]:
+    """Yields the variables and attributes that a step can reach, except for those of libraries' layers."""
     layers = {id(vars(layer)) for layer in module.modules() if not object_graph.is_own_class(type(layer))}
-    for path, holder in object_graph.walk({"": module}) if spans else ():
-        variables = holder if type(holder) is dict and len(holder) <= _MOST_VARIABLES else {}
+    for path, holder in object_graph.walk({"": module}):
         if type(holder) is types.CellType:
-            variables = {path.rpartition(".")[2]: objects.read_cell(holder)}
-        for name, value in variables.items() if id(holder) not in layers else ():
-            if type(value) in (int, float) and any(least <= value <= most for least, most in spans):
-                yield f"{name} is {value}, which is about the number of batches in an epoch or in the training"
+            yield path.rpartition(".")[2], objects.read_cell(holder)
+        elif type(holder) is dict and len(holder) <= _MOST_VARIABLES and id(holder) not in layers:
+            yield from holder.items()
