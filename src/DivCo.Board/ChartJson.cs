@@ -17,12 +17,15 @@ internal static class ChartJson
         );
 
     /// <summary>Rounds a fraction to the digits that a page may show.</summary>
-    public static double? Round(double? value, int digits = ValueDigits.Most) =>
-        value switch
+    public static double? Round(double? value, int digits = ValueDigits.Most)
+    {
+        if (value is not { } number || !double.IsFinite(number) || double.IsInteger(number))
         {
-            { } number when double.IsFinite(number) && !double.IsInteger(number) => double.Parse(
-                number.ToString($"G{digits}")
-            ),
-            _ => value,
-        };
+            return value;
+        }
+
+        // The page rounds again. If this made a tie, 0.49574995 would end as 0.4958.
+        var text = number.ToString($"E{digits - 1}");
+        return text.Split('E')[0].TrimEnd('0').EndsWith('5') ? number : double.Parse(text);
+    }
 }

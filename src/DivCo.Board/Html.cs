@@ -39,7 +39,8 @@ internal static class Html
                     Root(call.Request.Path),
                     Login.HasSession(call),
                     settings.Folder,
-                    settings.HasTokens
+                    settings.HasTokens,
+                    settings.FormatPlace(call.Request)
                 ),
                 [nameof(CascadingValue<>.IsFixed)] = true,
                 [nameof(CascadingValue<>.ChildContent)] = content,

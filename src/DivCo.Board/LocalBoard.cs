@@ -11,12 +11,14 @@ public static class LocalBoard
 {
     /// <summary>Serves the pages until it's cancelled.</summary>
     /// <param name="results">The folder from which <paramref name="api"/> answers. Empty for a cluster.</param>
+    /// <param name="server">The address of that cluster.</param>
     /// <param name="port">0 for any free port.</param>
     /// <param name="allowedHosts">See <see cref="AllowedHosts.Names"/>.</param>
     /// <param name="started">Gets the address that logs a browser in.</param>
     public static async Task RunAsync(
         CallInvoker api,
         string results,
+        Uri server,
         int port,
         string? allowedHosts,
         Action<string> started,
@@ -43,7 +45,12 @@ public static class LocalBoard
                     ? api
                     : throw new RpcException(new Status(StatusCode.Unauthenticated, "not logged in")),
             sessions,
-            new() { Folder = results, AllowedHosts = allowedHosts }
+            new()
+            {
+                Folder = results,
+                Server = server,
+                AllowedHosts = allowedHosts,
+            }
         );
         await app.StartAsync(cancel);
         started($"{app.Urls.Single()}/{await sessions.AddressFor(secret)}");

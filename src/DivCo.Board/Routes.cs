@@ -54,6 +54,7 @@ public static class Routes
         sweep.MapGet("trials", SweepEndpoints.Trials);
         sweep.MapMethods("trials.csv", [HttpMethods.Get, HttpMethods.Post], SweepEndpoints.Csv);
         sweep.MapPost("extend", SweepActions.Extend);
+        sweep.MapPost("extend/plan", SweepActions.PlanExtension);
         sweep.MapPost("stop", SweepActions.Stop);
         sweep.MapPost("resume", SweepActions.Resume);
 

@@ -33,14 +33,42 @@ internal static class SweepActions
 
     public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
     {
+        await cluster.Sweeps.ExtendAsync(await ReadExtension(call, id), cluster.CheckDeadline);
+        return Results.NoContent();
+    }
+
+    /// <summary>Returns what <see cref="Extend"/> would do with a form, in the server's words.</summary>
+    public static async Task<IResult> PlanExtension(HttpContext call, Api cluster, string id)
+    {
+        var plan = await cluster.Sweeps.PlanExtensionAsync(await ReadExtension(call, id), cluster.CheckDeadline);
+        return Results.Text(string.Join(' ', plan.Effects));
+    }
+
+    /// <summary>The form has totals, so a user who repeats it after reloading the page adds nothing.</summary>
+    private static async Task<ExtendRequest> ReadExtension(HttpContext call, string id)
+    {
         var form = await Routes.ReadForm(call);
         var request = new ExtendRequest
         {
             Id = id,
             RequestId = $"{form[RequestId]}",
-            MoreTrials = ReadNumber<int>(form, "trials") ?? 0,
-            Limits = ReadNumber<double>(form, "hours") is { } hours ? new() { MaxHours = hours } : null,
+            Limits = new(),
         };
+        if (ReadNumber<int>(form, "trials") is { } trials)
+        {
+            request.Limits.MaxTrials = trials;
+        }
+
+        if (ReadNumber<double>(form, "hours") is { } hours)
+        {
+            request.Limits.MaxHours = hours;
+        }
+
+        if (ReadNumber<double>(form, "trial-hours") is { } trialHours)
+        {
+            request.Limits.MaxTrialHours = trialHours;
+        }
+
         if (ReadNumber<int>(form, "steps") is { } steps)
         {
             request.Steps = steps;
@@ -51,13 +79,9 @@ internal static class SweepActions
             request.Epochs = epochs;
         }
 
-        if (request is { MoreTrials: 0, Limits: null, HasSteps: false, HasEpochs: false })
-        {
-            throw new RpcException(new(StatusCode.InvalidArgument, "Nothing to change. Enter a number."));
-        }
-
-        await cluster.Sweeps.ExtendAsync(request, cluster.CheckDeadline);
-        return Results.NoContent();
+        return request is { HasSteps: false, HasEpochs: false } && request.Limits.Equals(new Limits())
+            ? throw new RpcException(new(StatusCode.InvalidArgument, "Nothing to change. Enter a number."))
+            : request;
     }
 
     /// <summary>Returns null if the field is empty.</summary>

@@ -23,7 +23,7 @@ internal static class TrialColumns
 
         // The speed of a single report says little. It has a curve.
         var metrics = trials
-            .SelectMany(trial => trial.Metrics.Keys)
+            .SelectMany(trial => trial.Metrics.Keys.Concat(trial.ResultMetrics.Keys))
             .Except([goal.Name, MetricNames.SamplesPerS])
             .Order(StringComparer.Ordinal)
             .ToList();
@@ -45,7 +45,9 @@ internal static class TrialColumns
                 index = trials.Select(DisplayText.Index),
                 state = trials.Select(trial => trial.State.Describe()),
                 value = trials.Select(trial => ChartJson.Round(trial.HasValue ? trial.Value : null)),
-                bestStep = trials.Select(DisplayText.FindBestStep),
+                resultStep = trials.Select(DisplayText.FindValueStep),
+                isPruned = trials.Select(trial => trial.HasPrunedStep),
+                isRepeat = trials.Select(trial => trial.HasRepeats),
                 rank = trials.Select(trial => trial.HasRank ? trial.Rank : (int?)null),
                 step = trials.Select(trial => trial.Step),
                 time = trials.Select(trial => (int?)DisplayText.FindRunTime(trial)?.TotalSeconds),

@@ -63,6 +63,7 @@ internal static class TrialCurves
             groups,
             distance = DisplayText.IsRankedByDistance(sweep.Spec) ? goal : null,
             bestStep = DisplayText.FindBestStep(trial),
+            resultStep = DisplayText.FindValueStep(trial),
             worseSides = sweep
                 .Spec.Goal.DistinctBy(metric => metric.Name)
                 .ToDictionary(metric => metric.Name, DisplayText.FindWorseSide),
@@ -77,6 +78,7 @@ internal static class TrialCurves
             return new
             {
                 latest = ChartJson.Round(curve.Latest.Value),
+                latestStep = curve.Latest.Step,
                 value = name == goal && trial.HasValue ? ChartJson.Round(trial.Value) : null,
                 points = Pack(curve.ListPoints(), name == goal ? ValueDigits.Most : PointDigits),
                 gaps = curve.ListGaps(),

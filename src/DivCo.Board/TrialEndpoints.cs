@@ -91,7 +91,9 @@ internal static class TrialEndpoints
     {
         var samples = await cluster.ListSamples(request.TrialId);
         var wanted =
-            step == "best" ? $"{DisplayText.FindValueStep(await cluster.GetTrialAsync(request.TrialId))}" : step;
+            step == "best"
+                ? $"{DisplayText.FindStep((await cluster.GetTrialAsync(request.TrialId)).GetPicture())}"
+                : step;
         if (samples.FirstOrDefault(sample => $"{DisplayText.FindStep(sample.Name)}" == wanted) is not { } found)
         {
             // The list of sweeps can't know which loops have pictures.

@@ -6,7 +6,7 @@ using Google.Protobuf.WellKnownTypes;
 namespace DivCo.Board;
 
 /// <summary>The table of trials.csv and of the page's downloads: one line per trial, with its parameters and latest metrics.</summary>
-/// <remarks>If a trial's best checkpoint isn't its last one, further columns have the metrics that <c>divco get</c> and the dashboard show.</remarks>
+/// <remarks>If a trial's best step isn't its last one, further columns have the metrics that <c>divco get</c> and the dashboard show.</remarks>
 public static class TrialsCsv
 {
     public static string Write(IReadOnlyList<Trial> trials) => string.Concat(WriteLines(trials));
@@ -14,8 +14,10 @@ public static class TrialsCsv
     public static IEnumerable<string> WriteLines(IReadOnlyList<Trial> trials)
     {
         var paths = trials.SelectMany(trial => trial.Parameters.Keys).Distinct().Order(StringComparer.Ordinal).ToList();
-        var metrics = KnownMetrics.Sort(trials.SelectMany(trial => trial.Metrics.Keys));
-        var hasEarlierBest = trials.Any(trial => trial.BestCheckpoint is not null);
+        var metrics = KnownMetrics.Sort(
+            trials.SelectMany(trial => trial.Metrics.Keys.Concat(trial.ResultMetrics.Keys))
+        );
+        var hasEarlierBest = trials.Any(trial => trial.HasBestStep && trial.BestStep < trial.Step);
         Column[] columns =
         [
             new("sweep", trial => TrialId.Parse(trial.Id).Sweep),

@@ -185,6 +185,7 @@ internal static class CommandTree
                 ExtendCommand.Trials,
                 Arguments.Confirm,
                 ExtendCommand.Set,
+                Arguments.Inexact,
                 Arguments.Devices,
                 Arguments.Results,
                 Arguments.TrustCode,

@@ -52,13 +52,16 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     {
         await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
         await page.Page.Locator("button.act", new() { HasTextString = "Extend" }).ClickAsync();
-        await page.Page.Locator("#extend-trials").FillAsync("30");
+        await page.Page.Locator("#extend-trials").FillAsync("42");
 
         // An update of the page must not discard what a user is typing.
         _cluster.Change("tau/4", trial => trial.Value = 0.987);
         await page.Page.Locator(".bests li:first-child .own", new() { HasTextString = "0.987" }).WaitForAsync();
         Assert.Empty(await page.Faults());
-        Assert.Equal("divco extend tau --trials 30", await page.Page.Locator("#extend code").TextContentAsync());
+        Assert.Equal(
+            "divco extend tau --set limits.max_trials=42",
+            await page.Page.Locator("#extend code").TextContentAsync()
+        );
         await page.Page.Locator("#extend button[type=submit]").ClickAsync();
         await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
         Assert.Equal(42, _cluster.Find("tau").Spec.Limits.MaxTrials);
@@ -73,7 +76,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         await page.Page.Locator("#extend button[type=submit]").ClickAsync();
         await page.Page.Locator("#extend .refusal", new() { HasTextString = "out of range" }).WaitForAsync();
 
-        await page.Page.Locator("#extend-trials").FillAsync("2");
+        await page.Page.Locator("#extend-trials").FillAsync("14");
         await page.Page.Locator("#extend button[type=submit]").ClickAsync();
         await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
         Assert.Equal(14, _cluster.Find("tau").Spec.Limits.MaxTrials);
@@ -134,40 +137,6 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task An_extension_that_is_repeated_after_a_lost_answer_adds_its_trials_once()
-    {
-        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
-        await page.Page.RouteAsync("**/extend", LoseAnswer, new() { Times = 1 });
-        await Extend();
-        await page.Page.Locator("#extend .refusal", new() { HasTextString = "Try again" }).WaitForAsync();
-        await page.Page.Keyboard.PressAsync("Escape");
-        await page.Page.Locator("#open-extend").ClickAsync();
-        await Assertions.Expect(page.Page.Locator("#extend .refusal")).ToBeEmptyAsync();
-        await page.Page.Keyboard.PressAsync("Escape");
-
-        // The next time after an answer, the same number is a new wish.
-        foreach (var expected in (int[])[14, 16])
-        {
-            await Extend();
-            await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
-            Assert.Equal(expected, _cluster.Find("tau").Spec.Limits.MaxTrials);
-        }
-
-        static async Task LoseAnswer(IRoute route)
-        {
-            await route.FetchAsync();
-            await route.AbortAsync();
-        }
-
-        async Task Extend()
-        {
-            await page.Page.Locator("#open-extend").ClickAsync();
-            await page.Page.Locator("#extend-trials").FillAsync("2");
-            await page.Page.Locator("#extend button[type=submit]").ClickAsync();
-        }
-    }
-
-    [Fact]
     public async Task A_sweep_keeps_resume_while_a_user_has_stopped_one_of_its_trials()
     {
         _cluster.Change("tau/5", trial => trial.State = State.Stopped); // by the stopping rule
@@ -175,7 +144,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         await Assertions.Expect(page.Page.Locator(".act")).ToHaveTextAsync(["Extend", "Stop"]);
         _cluster.Change("tau/9", trial => trial.State = State.Stopped);
         await page.Page.Locator("#open-resume").WaitForAsync();
-        await Assertions.Expect(page.Page.Locator("#extend")).ToContainTextAsync("Stopped trials (1)");
+        await Assertions.Expect(page.Page.Locator(".act")).ToHaveTextAsync(["Extend", "Stop", "Resume"]);
     }
 
     [Fact]

@@ -63,8 +63,8 @@ public sealed class FailureTests(Chromium browser) : BoardInBrowser(browser)
             };
         await using var page = await Open("sweeps/nan");
         await Expect(page.Page.Locator("#row-1")).ToContainTextAsync("constructor is NaN");
-        await Expect(page.Page.Locator("#keys a span")).ToHaveTextAsync(["", "NaN"]);
-        await Expect(page.Page.Locator("#curves figcaption small").Last).ToHaveTextAsync("× NaN in step 20");
+        await Expect(page.Page.Locator("#keys a span")).ToHaveTextAsync(["best", "NaN"]);
+        await Expect(page.Page.Locator("#curves figcaption small").Last).ToContainTextAsync("× NaN in step 20");
         Assert.True(await page.Page.Locator("#curves .plot").Last.EvaluateAsync<bool>(HasRedPixel));
         await page.Page.Locator("#curves .plot").Last.PressAsync("ArrowLeft");
         await Expect(page.Page.Locator(".tip:visible b")).ToHaveTextAsync(["20", "NaN"]);

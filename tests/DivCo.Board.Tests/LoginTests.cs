@@ -1,4 +1,4 @@
-using DivCo.Cluster.Results;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;

@@ -68,6 +68,15 @@ internal sealed class OpenPage : IAsyncDisposable
             """
         );
 
+    /// <summary>Saves a picture of the page in the folder that <c>DIVCO_TEST_PICTURES</c> names. Does nothing without it.</summary>
+    public async Task SavePicture(string name)
+    {
+        if (Environment.GetEnvironmentVariable("DIVCO_TEST_PICTURES") is { } folder)
+        {
+            await Page.ScreenshotAsync(new() { Path = Path.Combine(folder, $"{name}.png"), FullPage = true });
+        }
+    }
+
     public async Task<bool> IsWiderThanTheScreen() =>
         await Page.EvaluateAsync<bool>("document.documentElement.scrollWidth > document.documentElement.clientWidth");
 

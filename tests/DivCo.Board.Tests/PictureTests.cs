@@ -1,4 +1,5 @@
 using DivCo.Engine.Pictures;
+using Microsoft.Playwright;
 using SkiaSharp;
 
 namespace DivCo.Board.Tests;
@@ -11,6 +12,29 @@ public sealed class PictureTests(Chromium browser) : BoardInBrowser(browser)
     {
         await using var page = await Open("sweeps/fashion-tau/4");
         Assert.InRange(await Width(page, "#sample") / await Width(page, "main"), 0.9, 1);
+    }
+
+    [Fact]
+    public async Task An_old_picture_leaves_while_the_next_one_loads_and_a_failed_one_is_loaded_again()
+    {
+        await using var page = await Open("sweeps/fashion-tau/4");
+        TaskCompletionSource<IRoute> asked = new();
+        await page.Page.RouteAsync("**/samples/1250?*", route => asked.SetResult(route), new() { Times = 1 });
+        await page.Page.Locator("#step").PressAsync("ArrowLeft");
+        await Assertions.Expect(page.Page.Locator("#sample")).ToBeHiddenAsync();
+        await (await asked.Task).AbortAsync();
+        await Assertions.Expect(page.Page.Locator("#sample[src]:not([aria-busy])")).ToBeVisibleAsync();
+    }
+
+    [Fact]
+    public async Task A_traceback_fits_on_a_phone()
+    {
+        Cluster.Change("photos/0", trial => trial.Events[^1].Text = $"Traceback:\n  File /{new string('x', 120)}.py");
+        await using var page = await OpenOnPhone("sweeps/photos/0");
+        Assert.False(await page.IsWiderThanTheScreen());
+        await page.Go($"{Address}/");
+        await Assertions.Expect(page.Page.Locator("#sweep-photos .what p").First).ToBeVisibleAsync();
+        await page.SavePicture("phone");
     }
 
     [Fact]

@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using DivCo.Cluster.Results;
+using DivCo.Cluster.Sweeps;
 using DivCo.Engine.Pictures;
 using DivCo.Formats;
 using DivCo.Tasks.Pictures;

@@ -79,7 +79,7 @@ public sealed class SliderTests(Chromium browser) : BoardInBrowser(browser)
         trial.State = state;
         trial.Step = step;
         trial.Value = 0.5;
-        trial.Sample = $"samples/step-{measured:000000}.png";
+        trial.BestStep = measured;
     }
 
     private static async Task Shows(OpenPage page, string label, params int[] steps)

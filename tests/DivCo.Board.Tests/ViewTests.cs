@@ -49,6 +49,7 @@ public sealed class ViewTests(Chromium browser) : BoardInBrowser(browser)
             ("kind:rms prop", ["1"]),
             ("kind=rms succeeded", ["0"]),
             ("kind:(64, 64) kind:rms", ["0", "2"]),
+            ("error=0.1, 0.3", ["0", "2"]),
             ("val loss:−0.02095", ["0"]),
             ("val loss:..-0.02095", ["0"]),
             ("mAP@0.5:0.95:0.3..", ["2"]),
@@ -69,6 +70,35 @@ public sealed class ViewTests(Chromium browser) : BoardInBrowser(browser)
         await page.Page.Mouse.DownAsync();
         await page.Page.Mouse.MoveAsync(axis.X + 20, axis.Y);
         await Expect(page.Page.Locator("#query")).ToHaveValueAsync("kind:rms prop kind:(64, 64)");
+    }
+
+    [Fact]
+    public async Task The_address_gets_the_last_of_many_fast_changes_without_a_flood()
+    {
+        await using var page = await Open("sweeps/first");
+        var writes = await page.Page.EvaluateAsync<int>(
+            """
+            () => {
+              let count = 0;
+              navigation.addEventListener('currententrychange', () => count++);
+              for (let step = 1; step <= 300; step++) {
+                query.value = `step:..${step}`;
+                query.oninput();
+              }
+              return count;
+            }
+            """
+        );
+        Assert.InRange(writes, 1, 50);
+        await page.Page.WaitForURLAsync(address => address.EndsWith("..300", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_value_is_only_rounded_once()
+    {
+        AddSearch("tie", "tau", [Value.ForNumber(1)], sweep => sweep.Status.Trials[0].Metrics["share"] = 0.495749999);
+        await using var page = await Open("sweeps/tie");
+        await Expect(page.Page.Locator("#row-0 td").Last).ToHaveTextAsync("0.4957");
     }
 
     [Fact]

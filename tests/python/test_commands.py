@@ -224,6 +224,7 @@ class TestSweep:
             ("extend", {"steps": 9, "hours": 2}, ["--set", "steps=9", "--set", "limits.max_hours=2"]),
             ("extend", {"epochs": 3}, ["--set", "epochs=3"]),
             ("extend", {"confirm": True}, ["--confirm"]),
+            ("extend", {"trials": 1, "inexact": True}, ["--trials", "1", "--inexact"]),
             ("extend", {"trust_code": True}, ["--trust-code"]),
         ],
     )

@@ -79,7 +79,7 @@ export function chart(name, view) {
       .listTrials()
       .filter(({ data }) => data.curves.has(name))
       .map(({ data, ...style }) => {
-        const { points, means, peaks, latest, ...curve } = data.curves.get(name),
+        const { points, means, peaks, latest, latestStep, ...curve } = data.curves.get(name),
           convert = list => list.map(([step, number]) => [place(data, step), number, step]);
         const gaps = curve.gaps.map(step => [step, NaN]),
           best = Number.isFinite(curve.value) && data.bestStep !== null ? [[data.bestStep, curve.value]] : [];
@@ -89,6 +89,7 @@ export function chart(name, view) {
           ...style,
           data,
           shown: readNumber(curve.value ?? latest),
+          shownStep: curve.value === null ? latestStep : data.resultStep,
           points: convert(complete(points, [...gaps, ...best])),
           smoothed: isSmooth ? convert(complete(smooth(means, view.smoothing), gaps)) : null,
           peaks: convert(peaks),
@@ -104,8 +105,12 @@ export function chart(name, view) {
       peak = only?.peaks.toSorted((a, b) => b[1] - a[1])[0],
       broken = lines.filter(line => line.gaps.length);
     const where = only ? `step ${only.gaps[0]?.[2]}` : `${broken.length} of ${lines.length}`;
+    // If a trial's result isn't its last step, its charts show values of different steps.
+    const isBest = only?.best && only.best[2] < only.points.at(-1)[2],
+      isOther = only?.data.resultStep != null && only.shownStep !== only.data.resultStep;
     const notes = [
-      only?.best && only.best[2] < only.points.at(-1)[2] && `best, in step ${only.best[2]}`,
+      isBest && `best, in step ${only.best[2]}`,
+      isOther && `last, in step ${only.shownStep}`,
       broken.length && `× NaN in ${where}`,
       remark,
       peak && `max ${precise(peak[1])} in step ${peak[2]}`,

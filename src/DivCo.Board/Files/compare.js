@@ -1,4 +1,5 @@
 // The comparison page. Each chart shows a metric of all trials, with one colour per trial. One row of the data is shown with the samples of all trials.
+import { readView } from './address.js';
 import { curves } from './curves.js';
 import { assignHues } from './draw.js';
 import { listen, onUpdate } from './live.js';
@@ -8,7 +9,10 @@ import { stepSlider } from './slider.js';
 const cards = [...document.querySelectorAll('.trial-card')];
 
 if (cards.length) {
-  const hues = assignHues(cards.map(card => +card.dataset.trial.split('/')[1]));
+  const hues = assignHues(
+    cards.map(card => +card.dataset.trial.split('/')[1]),
+    readView('hues')?.split(','),
+  );
   cards.forEach((card, i) => {
     card.querySelector('i').style.background = `var(--${hues[i]})`;
   });

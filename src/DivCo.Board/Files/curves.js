@@ -1,5 +1,5 @@
 // The card of CurvesCard.razor: a chart for each metric, with a curve for each trial. Sweeps, trials and comparisons all open with it.
-import { readView, writeView } from './address.js';
+import { keepAxes, readView, writeView } from './address.js';
 import { load, on, reconnect } from './live.js';
 import { morphChildren, placeChildren } from './morph.js';
 import { element } from './draw.js';
@@ -13,7 +13,7 @@ const find = id => document.getElementById(id);
 
 /**
  * Fills the card. Call `show` with the trials to draw, the most important first. Each has an `id`, a `label`, and a `hue` unless it's grey.
- * A trial with a hue is in the legend, with its `value`, `tags` and `details`. `failure` is a word if something has gone wrong.
+ * A trial with a hue is in the legend, with its `value`, that value's `step`, `tags` and `details`. `failure` is a word if something has gone wrong.
  * Add `query()` to the address of the page's event stream.
  * @param hooks `hasLegend` is true for several trials. `decorate` draws below the curves, and `explain` adds to the tooltip. `light` and `choose` get the trial under the pointer.
  */
@@ -140,7 +140,7 @@ export function curves(hooks = {}) {
     askForShown();
   }
 
-  function createKey({ id, label, hue, failure, value = '', tags = '', details = '' }) {
+  function createKey({ id, label, hue, failure, value = '', step = null, tags = '', details = '' }) {
     const mark = element('i');
     mark.style.background = `var(--${hue})`;
     const key = element(
@@ -150,6 +150,7 @@ export function curves(hooks = {}) {
       label,
       element('span', { className: failure ? 'bad' : '', textContent: tags }),
       element('b', { textContent: value }),
+      element('em', { className: 'at', textContent: step === null ? '' : `at step ${step}` }),
       element('small', { textContent: details }),
     );
     key.onpointerenter = () => view.point(null, id);
@@ -184,6 +185,14 @@ export function curves(hooks = {}) {
   search.oninput = () => turnTo(0);
   previous.onclick = () => turnTo(Math.max(0, first - MOST_CHARTS));
   next.onclick = () => turnTo(first + MOST_CHARTS);
+  for (const event of ['click', 'auxclick', 'contextmenu']) {
+    document.addEventListener(event, ({ target }) => {
+      const link = target.closest(
+        'main a:is([href^="sweeps/"], [href^="compare?"]):not([href$="/log"], [href*="/samples/"])',
+      );
+      link?.setAttribute('href', keepAxes(link.getAttribute('href')));
+    });
+  }
   on('curves', take);
   on('outdated', ids => {
     ids.forEach(id => loaded.delete(id));

@@ -1,6 +1,11 @@
 // The dialogs of Action.razor, which ask before a change, and show the command that does the same.
 import { readRefusal, request } from './session.js';
 
+const TYPING = 250;
+
+/** Each opening of a dialog is a new request. If the user retries in the same dialog, the server knows the id, and doesn't act again. */
+let requestId;
+
 /** Shows the command with the values from the form. */
 function showCommand(form) {
   const code = form.querySelector('[data-command]'),
@@ -8,23 +13,35 @@ function showCommand(form) {
   code.textContent = [code.dataset.command, ...given.map(field => field.dataset.option + field.value)].join(' ');
 }
 
-/** The request ids of commands whose answer is missing. If the user repeats one, the server knows it, and doesn't act again. */
-const unanswered = new Map();
+/** Shows what the server would do with the fields, or why it would refuse them. */
+async function showPlan(form) {
+  const plan = form.querySelector('.plan'),
+    readFields = () => String(new URLSearchParams(new FormData(form))),
+    fields = readFields();
+  plan?.replaceChildren();
+  if (!plan || ![...new FormData(form).values()].some(Boolean)) return;
+  await new Promise(over => setTimeout(over, TYPING));
+  if (fields !== readFields()) return;
+  const answer = await request(`${form.action}/plan`, { form: fields }).catch(() => null);
+  const text = answer && (await (answer.ok ? answer.text() : readRefusal(answer)));
+  if (fields !== readFields()) return;
+  plan.classList.toggle('bad', !answer?.ok);
+  plan.textContent = text ?? 'The server is not responding.';
+}
 
 async function send(form) {
   const refusal = form.querySelector('.refusal'),
-    submit = form.querySelector('[type=submit]'),
-    command = form.querySelector('[data-command]').textContent;
+    submit = form.querySelector('[type=submit]');
   if (submit.ariaDisabled) return;
-  if (!unanswered.has(command)) unanswered.set(command, crypto.getRandomValues(new Uint32Array(4)).join('-'));
   refusal.textContent = '';
   submit.ariaDisabled = 'true';
   try {
-    const answer = await request(form.action, { form: [...new FormData(form), ['request', unanswered.get(command)]] });
-    if (answer.ok) {
-      unanswered.delete(command);
-      form.closest('dialog').close();
-    } else refusal.textContent = await readRefusal(answer);
+    const answer = await request(form.action, { form: [...new FormData(form), ['request', requestId]] });
+    if (answer.ok) form.closest('dialog').close();
+    else {
+      refusal.textContent = await readRefusal(answer);
+      form.querySelector('.plan')?.replaceChildren();
+    }
   } catch {
     refusal.textContent = 'The server is not responding. Try again in a moment; the change is only made once.';
   }
@@ -45,9 +62,17 @@ async function copy(button) {
   }
 }
 
+function update(form) {
+  form.querySelector('.refusal').textContent = '';
+  showCommand(form);
+  showPlan(form);
+}
+
 function open(dialog) {
-  dialog.querySelector('.refusal').textContent = '';
-  showCommand(dialog.querySelector('form'));
+  const form = dialog.querySelector('form');
+  requestId = crypto.getRandomValues(new Uint32Array(4)).join('-');
+  form.reset();
+  update(form);
   dialog.showModal();
 }
 
@@ -58,7 +83,7 @@ document.addEventListener('click', ({ target }) => {
   if (target.matches('[data-closes], dialog')) target.closest('dialog').close();
 });
 document.addEventListener('input', ({ target }) => {
-  if (target.closest('dialog')) showCommand(target.form);
+  if (target.closest('dialog')) update(target.form);
 });
 document.addEventListener('submit', event => {
   if (!event.target.closest('dialog')) return;

@@ -58,11 +58,15 @@ export const HUES = ['accent', 'best', 'hue2', 'hue3', 'hue4', 'hue5', 'hue6', '
 /**
  * Returns a different colour for each of up to eight trials. It follows from a trial's number, so that everybody sees the same. Only a trial whose
  * colour is taken gets another one.
+ * @param given The colours that some of the trials have on another page, in the order of their numbers.
  */
-export function assignHues(numbers) {
+export function assignHues(numbers, given = []) {
   const free = new Set(HUES),
     take = hue => (free.delete(hue) ? hue : null);
-  return numbers.map(number => take(HUES[number % HUES.length])).map(hue => hue ?? take([...free].at(-1)));
+  return numbers
+    .map((_, i) => take(given[i]))
+    .map((hue, i) => hue ?? take(HUES[numbers[i] % HUES.length]))
+    .map(hue => hue ?? take([...free].at(-1)));
 }
 
 /** Adds a canvas that fills its container and is redrawn when the size or theme changes. Call the returned function when the data changes. */

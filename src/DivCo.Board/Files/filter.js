@@ -51,8 +51,9 @@ function readNamed(rest, columns) {
 
 /** Reads a word without a name: a state, a tag such as "diverged", a trial's number, or a value of the goal. */
 function readBare(rest, trials) {
-  const tag = findLongest(['baseline', 'diverged', 'collapsed', 'inexact', 'NaN'], rest);
-  if (tag) return { text: tag, holds: trial => trial.tags.includes(tag) };
+  const tag = findLongest(['baseline', 'diverged', 'collapsed', 'deleted', 'inexact', 'NaN'], rest),
+    meant = tag === 'NaN' ? ['NaN', 'diverged'] : [tag];
+  if (tag) return { text: tag, holds: trial => trial.tags.some(own => meant.includes(own)) };
   const isWhole = /^\d+(\.\.\d+)?$/.test(WORD.exec(rest)[0]);
   return readValue(trials.state, rest) ?? readValue(isWhole ? trials.number : trials.goal, rest);
 }
@@ -60,10 +61,15 @@ function readBare(rest, trials) {
 /** Splits a filter into terms. Each has its `text`. Those that it understands have a function `holds`, and perhaps a `column` and a `range`. */
 export function parseFilter(query, trials) {
   const terms = [];
+  let listed = null;
   for (let rest = query.trim(); rest;) {
-    const term = readNamed(rest, trials.columns) ?? readBare(rest, trials) ?? { text: /^\S+/.exec(rest)[0] };
+    const named = readNamed(rest, trials.columns) ?? (listed && readValue(listed, rest)),
+      term = named ?? readBare(rest, trials) ?? { text: /^\S+/.exec(rest)[0] };
     terms.push(term);
-    rest = rest.slice(term.text.length).replace(/^,?\s*/, '');
+    rest = rest.slice(term.text.length);
+    // After a comma, a value without a name belongs to the same column, as in lr=0.1, 0.06.
+    listed = rest.startsWith(',') ? named?.column : null;
+    rest = rest.replace(/^,?\s*/, '');
   }
   return terms;
 }

@@ -8,16 +8,30 @@ const LEAST = 8,
   ENOUGH = 30;
 
 /**
+ * Returns the result of each trial that says something about the settings. The repeats of confirm only have the settings of two other trials.
+ * The values of pruned trials are from earlier steps, and leaving them out would hide the bad settings. So if there are any, ranks count.
+ */
+function listResults(trials) {
+  const searched = trials.drawn.filter(trial => !trial.isRepeat && (trials.comparable.has(trial) || trial.isPruned)),
+    isByRank = searched.some(trial => trial.isPruned);
+  // A diverged trial counts as the worst of the others, or it would be all of the variance.
+  const clamp = value => Math.max(trials.goal.min, Math.min(trials.goal.max, value));
+  return { isByRank, results: new Map(searched.map((trial, place) => [trial, isByRank ? place : clamp(trial.value)])) };
+}
+
+/**
  * Returns how much of the results' variance a setting explains, and the median result for each range of the setting's values. This is a one-way analysis
  * of variance over bins with the same number of trials. It subtracts what a setting without any effect would explain by chance.
  * @returns Null if there are too few trials.
  */
 export function explain(trials, axis) {
-  const order = trials.compared.filter(trial => axis.read(trial) !== null).sort((a, b) => axis.read(a) - axis.read(b)),
+  const { results, isByRank } = listResults(trials);
+  const order = [...results.keys()]
+      .filter(trial => axis.read(trial) !== null)
+      .sort((a, b) => axis.read(a) - axis.read(b)),
     count = order.length;
   if (count < LEAST || !trials.hasFinished) return null;
-  // A diverged trial counts as the worst of the others, or it would be all of the variance.
-  const valueOf = trial => Math.max(trials.goal.min, Math.min(trials.goal.max, trial.value));
+  const valueOf = trial => results.get(trial);
   const mean = order.reduce((sum, trial) => sum + valueOf(trial), 0) / count;
   const bins = split(axis, order);
   let [between, total] = [0, 0];
@@ -29,7 +43,10 @@ export function explain(trials, axis) {
     return [axis.read(bin[bin.length >> 1]), (values[values.length >> 1] + values[(values.length - 1) >> 1]) / 2];
   });
   const within = (total - between) / Math.max(1, count - bins.length);
-  return { share: total > 0 ? Math.max(0, (between - (bins.length - 1) * within) / total) : 0, line };
+  return {
+    share: total > 0 ? Math.max(0, (between - (bins.length - 1) * within) / total) : 0,
+    line: isByRank ? [] : line,
+  };
 }
 
 /** Splits trials into bins. Equal values stay together, so a setting with few values gets one bin per value. */
@@ -60,7 +77,7 @@ export function slices(place, card, trials, { open }) {
     const draw = dotChart(plot, trials, axis, {
       label: `Results by ${axis.name}`,
       columns: [axis, trials.goal],
-      listLine: () => (found && !axis.words && trials.comparable.size >= ENOUGH ? found.line : []),
+      listLine: () => (found && !axis.words && trials.compared.length >= ENOUGH ? found.line : []),
       open,
     });
     return {
@@ -80,7 +97,10 @@ export function slices(place, card, trials, { open }) {
   function update() {
     cells.push(...trials.axes.slice(cells.length).map(createCell));
     const shares = new Map(cells.map(one => [one, one.update()])),
-      count = trials.comparable.size;
+      { results, isByRank } = listResults(trials),
+      count = results.size;
+    const explained = card.querySelector('#explained');
+    explained.textContent = isByRank ? 'the ranks' : explained.dataset.goal;
     const hasEnough = count >= LEAST,
       hasEffect = Math.max(...shares.values()) >= 0.005;
     card.hidden = !cells.length;
@@ -92,8 +112,11 @@ export function slices(place, card, trials, { open }) {
     tooFew.firstElementChild.textContent = `${count === 1 ? '1 trial is' : `${count} trials are`} too few to show which setting matters: ${LEAST} trials give a first estimate, and ${ENOUGH} a reliable one`;
     result.hidden = !hasEnough;
     meaning.hidden = !hasEffect;
+    const pruned = isByRank ? ', including pruned ones; the dots are those that finished' : '';
     meaning.lastElementChild.textContent =
-      count < ENOUGH ? `a first estimate, from ${count} trials` : 'the line is the median';
+      count < ENOUGH || isByRank
+        ? `${count < ENOUGH ? 'a first estimate, ' : ''}from ${count} trials${pruned}`
+        : 'the line is the median';
     noEffect.hidden = hasEffect;
     noEffect.textContent = `no setting has a clear effect in ${count} trials: ${count < ENOUGH ? `with ${ENOUGH} trials, the chart is more reliable` : 'within these ranges, none matters much'}`;
     const figures = cells.toSorted((a, b) => shares.get(b) - shares.get(a)).map(one => one.figure);

@@ -1,5 +1,5 @@
 // The page of a sweep. One text filter selects the trials that all charts, the table and the CSV file have.
-import { readView, writeView } from './address.js';
+import { keepAxes, readView, writeView } from './address.js';
 import { history } from './best.js';
 import { curves } from './curves.js';
 import { assignHues, HUES } from './draw.js';
@@ -22,7 +22,7 @@ const pictured = onUpdate(stepSlider());
 const trials = new Trials(await load(`sweeps/${sweep}/trials`));
 const idOf = trial => `${sweep}/${trial.index}`,
   address = trial => `sweeps/${idOf(trial)}`,
-  open = trial => location.assign(address(trial));
+  open = trial => location.assign(keepAxes(address(trial)));
 
 const query = find('query');
 function choose() {
@@ -51,16 +51,28 @@ function arrange() {
   find('filter').hidden = !isSearch && !query.value;
   // The charts of a search need a searched setting and a result.
   find('charts').hidden = !isSearch || trials.places.size === 0 || trials.axes.length === 0;
-  find('best-metrics').hidden = !trials.all.some(trial => trial.bestStep !== null && trial.bestStep < trial.step);
+  find('best-metrics').hidden = !trials.all.some(trial => trial.resultStep !== null && trial.resultStep < trial.step);
   find('more-metrics').hidden = !trials.hasMoreMetrics;
 }
 
+/** The colours of the trials in the legend, by their numbers. */
+let legendHues = new Map(),
+  compared = [];
+
 function offerComparison(ticked) {
+  compared = ticked;
   const compare = find('compare'),
-    ids = ticked.slice(0, HUES.length).map(index => `${sweep}/${index}`);
+    numbers = ticked.slice(0, HUES.length),
+    ids = numbers.map(index => `${sweep}/${index}`);
+  // Two trials may have asked for the same colour. The comparison then needs to know who has got which.
+  const hues = assignHues(
+      numbers,
+      numbers.map(number => legendHues.get(number)),
+    ),
+    colours = String(hues) === String(assignHues(numbers)) ? '' : `&hues=${hues}`;
   compare.hidden = ids.length === 0;
   compare.textContent = `Compare ${ticked.length > ids.length ? 'the first ' : ''}${ids.length}`;
-  compare.href = `compare?trials=${ids}`;
+  compare.href = `compare?trials=${ids}${colours}`;
 }
 
 async function saveCsv() {
@@ -73,7 +85,7 @@ async function saveCsv() {
 const charts = curves({
   hasLegend: true,
   light: id => trials.light(id ? trials.find(+id.split('/')[1]) : null),
-  choose: id => location.assign(`sweeps/${id}`),
+  choose: id => location.assign(keepAxes(`sweeps/${id}`)),
 });
 
 function describeCurve(trial, hue) {
@@ -83,8 +95,9 @@ function describeCurve(trial, hue) {
     label: `trial ${trial.index}`,
     hue,
     failure: trial.failure,
-    tags: trial.tags.join(', '),
+    tags: [...(trials.isBest(trial) ? ['best'] : []), ...trial.tags].join(', '),
     value: trial.value === null ? '' : trials.goal.format(trial),
+    step: trial.value === null ? null : trial.resultStep,
     details: settings.map(axis => `${axis.name}=${axis.format(trial)}`).join(' '),
   };
 }
@@ -107,7 +120,9 @@ function showCurves() {
     grey = drawn.slice(HUES.length);
   const numbers = coloured.map(trial => trial.index).sort((a, b) => a - b),
     hues = assignHues(numbers);
-  const lines = [...coloured, ...grey].map(trial => describeCurve(trial, hues[numbers.indexOf(trial.index)]));
+  legendHues = new Map(numbers.map((number, i) => [number, hues[i]]));
+  offerComparison(compared);
+  const lines = [...coloured, ...grey].map(trial => describeCurve(trial, legendHues.get(trial.index)));
   return charts.show(lines, describeGrey(grey, started.length - drawn.length));
 }
 

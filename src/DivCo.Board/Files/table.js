@@ -88,7 +88,10 @@ export function table(place, trials, { address, notify, compare }) {
 
   function createCell(trial, column) {
     const text = column.format(trial);
-    if (column === trials.number) return element('td', {}, element('a', { href: address(trial) }, text));
+    if (column === trials.number) {
+      const mark = trials.isBest(trial) ? [element('span', { className: 'tag' }, 'best')] : [];
+      return element('td', {}, element('a', { href: address(trial) }, text), ...mark);
+    }
     if (column === trials.state) {
       const state = element('span', { className: `state ${text}` }, text),
         note = element('small', { className: trial.failure ? 'bad' : '' }, trial.note);

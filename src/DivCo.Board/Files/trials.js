@@ -42,7 +42,7 @@ export class Trials extends EventTarget {
     this.number = createColumn('trial', trial => trial.index);
     this.state = createWordColumn('state', data.states, trial => trial.state);
     this.progress = [
-      createColumn('best step', trial => trial.bestStep),
+      createColumn('result step', trial => trial.resultStep),
       createColumn('step', trial => trial.step),
       createColumn('time', trial => trial.time, span),
     ];
@@ -77,7 +77,7 @@ export class Trials extends EventTarget {
         read = trial => trial.metrics.get(name) ?? null;
       this.#metrics.set(name, createColumn(isTaken ? `metrics.${name}` : name, read, precise, { hint }));
     }
-    this.#rank(changed);
+    this.#takeRanks(changed);
     this.choose(this.#query);
   }
 
@@ -107,7 +107,7 @@ export class Trials extends EventTarget {
   }
 
   /** Moves changed trials to the rank that the server gave them. The other trials keep their relative order. */
-  #rank(changed) {
+  #takeRanks(changed) {
     const isNew = new Set(changed),
       kept = this.#ranking.filter(trial => !isNew.has(trial)),
       ranking = [];
@@ -117,13 +117,14 @@ export class Trials extends EventTarget {
       ranking.push(trial);
     }
     this.#ranking = [...ranking, ...kept.slice(next)];
-
-    // Charts and colours show single values, whereas a rank can come from the mean over seeds, or from several goals.
-    const finished = this.#ranking.filter(isFinished).sort((a, b) => this.score(b) - this.score(a));
-    const order = this.#ranking.map(trial => (isFinished(trial) ? finished.pop() : trial));
     /** Each ranked trial's place, from 0. */
-    this.places = new Map(order.map((trial, place) => [trial, place]));
-    this.#findComparable(order);
+    this.places = new Map(this.#ranking.map((trial, place) => [trial, place]));
+    this.#findComparable(this.#ranking);
+  }
+
+  /** True for the sweep's best trial, if it has several. */
+  isBest(trial) {
+    return this.all.length > 1 && this.places.get(trial) === 0;
   }
 
   /** Returns a trial's value, with the sign that makes lower values better. */
@@ -167,8 +168,10 @@ export class Trials extends EventTarget {
 
   /** Returns the pairs of name and text for a trial's tooltip. */
   describe(trial, columns) {
-    const state = trial.tags.length ? [['state', trial.tags.join(', ')]] : [];
-    return [['trial', String(trial.index)], ...state, ...columns.map(column => [column.name, column.format(trial)])];
+    const state = trial.tags.length ? [['state', trial.tags.join(', ')]] : [],
+      label = column =>
+        column === this.goal && trial.resultStep !== null ? `${column.name} at step ${trial.resultStep}` : column.name;
+    return [['trial', String(trial.index)], ...state, ...columns.map(column => [label(column), column.format(trial)])];
   }
 
   /** Highlights a trial in all charts and the table. Null for none. */

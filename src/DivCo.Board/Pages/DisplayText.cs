@@ -114,13 +114,14 @@ internal static class DisplayText
         TrialFields.All.FirstOrDefault(field => field.Path == name)?.Help
         ?? (TrainingWay.Of(spec).Defines(name) ? KnownMetrics.Describe(name) : "");
 
-    /// <summary>Returns the text beside a trial's state in tables: whether the trial is the baseline or inexact, and <see cref="Why"/>.</summary>
+    /// <summary>Returns the text beside a trial's state in tables: whether the trial is the baseline, deleted or inexact, and <see cref="Why"/>.</summary>
     public static string Note(Trial trial) =>
         string.Join(
             "; ",
             new[]
             {
                 trial.IsBaseline ? "baseline" : "",
+                trial.Deleted ? "deleted" : "",
                 trial.Inexact ? "inexact" : "",
                 Reasons.WithoutDevice(States.Headline(Why(trial))),
             }.Where(part => part.Length > 0)
@@ -154,7 +155,7 @@ internal static class DisplayText
             { Diverged: true } => "diverged",
             { State: State.Failed } => "failed",
             { Collapse: not null } => "collapsed",
-            _ => ListNaNs(trial).Any() ? "NaN" : "",
+            _ => trial.HasNotFiniteStep || ListNaNs(trial).Any() ? "NaN" : "",
         };
 
     /// <summary>Returns the words beside a trial's name in legends and cards. Empty for an ordinary trial that has succeeded.</summary>
@@ -165,6 +166,7 @@ internal static class DisplayText
             trial.IsBaseline ? "baseline" : "",
             trial.State == State.Succeeded ? "" : trial.State.Describe(),
             FindFailure(trial),
+            trial.Deleted ? "deleted" : "",
             trial.Inexact ? "inexact" : "",
         ];
         return tags.Where(tag => tag != "").Distinct();
@@ -173,9 +175,11 @@ internal static class DisplayText
     /// <summary>Returns the step of a trial's best measurement. Null if the trial counts with its end, or has no value.</summary>
     public static int? FindBestStep(Trial trial) => trial.HasBestStep ? trial.BestStep : null;
 
-    /// <summary>Returns the step that a trial's value belongs to. Null if it has no checkpoint.</summary>
-    public static int? FindValueStep(Trial trial) =>
-        FindBestStep(trial) ?? FindStep(trial.Sample) ?? trial.Checkpoint?.Step;
+    /// <summary>Returns the step that a trial's value belongs to. Null if nothing was measured yet.</summary>
+    public static int? FindValueStep(Trial trial) => trial.HasResultStep ? trial.ResultStep : null;
+
+    /// <summary>Returns the words that follow a trial's value, such as " at step 500". Empty if nothing was measured yet.</summary>
+    public static string AtStep(Trial trial) => trial.HasResultStep ? $" at step {trial.ResultStep}" : "";
 
     /// <summary>Returns 1 if higher values of a goal are worse, and otherwise -1.</summary>
     public static int FindWorseSide(Metric goal) => goal.Direction == SweepSpecRules.Minimize ? 1 : -1;
@@ -245,10 +249,15 @@ internal static class DisplayText
         && sweep.Spec.Limits.MaxTrials
             < Math.Min(SweepLimits.MaxTrials, new SearchSpace(sweep.Spec.Parameters).Combinations);
 
-    private static string DescribeNaNs(Trial trial) =>
-        ListNaNs(trial).Order(StringComparer.Ordinal).FirstOrDefault() is { } name
-            ? $"{name} is {Number(trial.Metrics[name])}"
-            : "";
+    private static string DescribeNaNs(Trial trial)
+    {
+        if (ListNaNs(trial).Order(StringComparer.Ordinal).FirstOrDefault() is { } name)
+        {
+            return $"{name} is {Number(trial.Metrics[name])}";
+        }
+
+        return trial.HasNotFiniteStep ? $"the goal was NaN or infinite at step {trial.NotFiniteStep}" : "";
+    }
 
     private static IEnumerable<string> ListNaNs(Trial trial) =>
         trial.Metrics.Where(metric => !double.IsFinite(metric.Value)).Select(metric => metric.Key);

@@ -38,7 +38,15 @@ internal static class BoardCommand
             );
         }
 
-        await LocalBoard.RunAsync(connection.Calls, connection.Folder ?? "", port, hosts, terminal.WriteInfo, cancel);
+        await LocalBoard.RunAsync(
+            connection.Calls,
+            connection.Folder ?? "",
+            connection.Address,
+            port,
+            hosts,
+            terminal.WriteInfo,
+            cancel
+        );
     }
 
     /// <summary>Prints the address of a sweep's page. It only logs the browser in if a person is watching, because others may read a log.</summary>

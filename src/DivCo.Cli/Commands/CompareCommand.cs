@@ -76,16 +76,14 @@ internal static class CompareCommand
         var (sweep, named) = await connection.GetSweepOrTrial(id);
         var trial = named ?? sweep.Status.Trials[CheckpointAddress.Parse(id)!.ChooseTrial(sweep).Index];
 
-        var ofBest = await BestPicture.FindAsync(connection, trial);
-        var metrics = (ofBest.Length > 0 ? trial.BestCheckpoint?.Metrics : null) ?? trial.Metrics;
         var picture = await connection.Checkpoints.DownloadSampleAsync(
-            new() { TrialId = trial.Id, Name = ofBest },
+            new() { TrialId = trial.Id, Name = Path.GetFileName(trial.ResultSample) },
             connection.Deadline
         );
         var values =
             from name in new[] { SweepTables.ComparedMetric(sweep), MetricNames.SpreadRatio }.Distinct()
-            where metrics.ContainsKey(name)
-            select $"{name} {metrics[name]:G3}";
+            where trial.ResultMetric(name) is not null
+            select $"{name} {trial.ResultMetric(name):G3}";
         string[] caption = [trial.Id, Display.FormatParameters(trial), string.Join(", ", values)];
         return (picture.Data.ToByteArray(), caption);
     }

@@ -80,7 +80,7 @@ internal static class DownloadCommand
         async Task<string> DownloadPictureAsync(TrialId trial)
         {
             var (_, status) = address.Step is null ? await connection.GetSweepOrTrial($"{trial}") : default;
-            var name = status is null ? "" : await BestPicture.FindAsync(connection, status);
+            var name = Path.GetFileName(status?.ResultSample ?? "");
             return await transfer.DownloadPictureAsync(trial, name, to);
         }
     }

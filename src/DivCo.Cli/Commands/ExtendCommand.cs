@@ -5,11 +5,9 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
-using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using DivCo.Submit.Spec;
 using DivCo.Sweeps.Settings;
-using DivCo.Workers;
 
 namespace DivCo.Cli.Commands;
 
@@ -42,6 +40,7 @@ internal static class ExtendCommand
             MoreTrials = arguments.GetValue(Trials),
             Confirm = arguments.GetValue(Arguments.Confirm),
             Limits = changed.Limits,
+            Inexact = arguments.GetValue(Arguments.Inexact),
         };
         if (changed.Resources is { HasPriority: true } resources)
         {
@@ -80,15 +79,17 @@ internal static class ExtendCommand
         if (asked is not null)
         {
             asked = ResolvedSpec.Of(StoredChoices.Keep(asked.Given, before.Spec));
-            if (TrainingHalf.Of(asked.Given).CheckNewSearch(asked, before.Spec) is { } error)
-            {
-                throw new CommandException(ExitCode.Usage, error);
-            }
         }
 
         if (connection.Folder is not null)
         {
-            var amendment = new SweepAmendment(before, Plan(asked?.Complete ?? before.Spec, request), SendAsync);
+            // Like divco run, a command that trains by itself finishes the whole sweep.
+            request.Resume = before.Status.State is State.Stopped or State.Interrupted;
+            var amendment = new SweepAmendment(
+                before,
+                EstimateSpec(asked?.Complete ?? before.Spec, request),
+                SendAsync
+            );
             return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);
         }
 
@@ -117,7 +118,9 @@ internal static class ExtendCommand
                 request.Spec = await CheckedUpload.SendAsync(server, asked, terminal, cancel);
             }
 
-            if (HasOtherLength(before.Spec, asked, request))
+            var plan = await server.Sweeps.PlanExtensionAsync(request, server.CheckDeadline);
+            terminal.WriteInfo($"extending {request.Id}: {string.Join(' ', plan.Effects)}");
+            if (plan.NeedsStop)
             {
                 await ChosenSweep.StopAsync(server, request.Id!, terminal, cancel);
             }
@@ -126,17 +129,8 @@ internal static class ExtendCommand
         }
     }
 
-    private static bool HasOtherLength(SweepSpec stored, ResolvedSpec? asked, ExtendRequest request)
-    {
-        if (request.HasSteps || request.HasEpochs)
-        {
-            asked = ResolvedSpec.Of(StoredChoices.WithLength(asked?.Given ?? stored, request));
-        }
-
-        return asked is not null && LongerTraining.Find(stored, asked.Complete) is not null;
-    }
-
-    private static ResolvedSpec Plan(SweepSpec complete, ExtendRequest request)
+    /// <summary>Returns a spec with the limits for which this command has to start servers.</summary>
+    private static ResolvedSpec EstimateSpec(SweepSpec complete, ExtendRequest request)
     {
         var planned = complete.Clone();
         planned.Confirm |= request.Confirm;

@@ -78,7 +78,7 @@ internal sealed class ForegroundSweep(
         else
         {
             await new Transfer(connection, terminal, cancel).Sweeps.SendModulesAsync(chosen.Spec);
-            await amendment.StartAsync(connection);
+            await amendment.Send(connection);
         }
 
         await BoardCommand.WriteLinkAsync(connection.Address, Credentials.None, chosen.Id, terminal, cancel);

@@ -6,6 +6,7 @@ using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Images.Folders;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
@@ -90,7 +91,7 @@ internal sealed class RunCommand(
     {
         var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
         TrainingHalf.Of(draft.Way).PrepareCheck(Instructions);
-        return OwnNetworkCheck.Resolve(Locate(draft.Resolve().RequireFolders(), sweep));
+        return OwnNetworkCheck.Resolve(Locate(draft.Resolve(), sweep));
     }
 
     /// <param name="findEarlier">Returns the sweep that the call might continue.</param>
@@ -136,12 +137,32 @@ internal sealed class RunCommand(
     {
         // Check the images meanwhile, and even if the code has errors, to show all errors at once.
         var code = CheckCodeAsync(written);
-        var hasImages =
-            written.HasUsableDataset
-            && await DataCheck.RunAsync(written.Resolved, terminal, cancel, withNamed: true, codeCheck: code)
-                is (ExitCode.Ok, _);
+        var hasImages = written.HasUsableDataset && await CheckImagesAsync(written, code);
         var file = await code;
         return hasImages && file.Errors.Count == 0 ? file : throw new CommandException(ExitCode.Usage);
+    }
+
+    /// <summary>Returns false if the images can't be used. It has then printed the errors.</summary>
+    private async Task<bool> CheckImagesAsync(SweepFile written, Task codeCheck)
+    {
+        if (amendment is null)
+        {
+            return await DataCheck.RunAsync(written.Resolved, terminal, cancel, withNamed: true, codeCheck: codeCheck)
+                is (ExitCode.Ok, _);
+        }
+
+        // The paths of a stored sweep only name its images, so look for them as its workers will.
+        var record = new DatasetRecord(amendment.Folder, Environment.GetEnvironmentVariable(KnownDataset.RootVariable));
+        try
+        {
+            await Task.Run(() => record.CheckAll(amendment.Planned.Complete), cancel).WaitAsync(cancel);
+            return true;
+        }
+        catch (DatasetException e)
+        {
+            Invocation.WriteErrors(e, terminal);
+            return false;
+        }
     }
 
     private async Task<SweepFile> CheckCodeAsync(SweepFile written)

@@ -15,9 +15,6 @@ namespace DivCo.Cli.Commands;
 /// <param name="Send">Sends the request to a server.</param>
 internal sealed record SweepAmendment(Sweep Before, ResolvedSpec Planned, Func<ClusterConnection, Task<Sweep>> Send)
 {
-    /// <summary>False if the request itself says which of the stopped trials continue.</summary>
-    public bool ResumesAll { get; init; } = true;
-
     public SweepFolder Folder => new(Before.Status.Results);
 
     /// <summary>Returns true if a command may have to train by itself.</summary>
@@ -37,10 +34,7 @@ internal sealed record SweepAmendment(Sweep Before, ResolvedSpec Planned, Func<C
     public static SweepAmendment ForResuming(Sweep sweep, ResumeRequest request) =>
         new(sweep, ResolvedSpec.Of(sweep.Spec), server =>
             server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync
-        )
-        {
-            ResumesAll = false,
-        };
+        );
 
     /// <exception cref="CommandException">Only another version of divco can continue the sweep.</exception>
     public void RequireThisVersion()
@@ -48,16 +42,6 @@ internal sealed record SweepAmendment(Sweep Before, ResolvedSpec Planned, Func<C
         if (OtherVersion.Explain(Folder) is { } refusal)
         {
             throw new CommandException(ExitCode.Failed, refusal);
-        }
-    }
-
-    /// <summary>Sends the request to the servers of the run.</summary>
-    public async Task StartAsync(ClusterConnection connection)
-    {
-        var sweep = await Send(connection);
-        if (ResumesAll && Before.Status.State is State.Stopped or State.Interrupted)
-        {
-            await connection.Sweeps.ResumeAsync(new() { Id = sweep.Id }, connection.Deadline);
         }
     }
 }

@@ -1,6 +1,6 @@
 using DivCo.Api.V1;
 using DivCo.Cli.Output;
-using DivCo.Cluster.Results;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using Grpc.Core;
 

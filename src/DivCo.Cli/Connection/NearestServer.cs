@@ -5,6 +5,7 @@ using DivCo.Api.V1;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cluster.Results;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 using Grpc.Core;
 

@@ -3,7 +3,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
-using DivCo.Cluster.Results;
+using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
 
 namespace DivCo.Cli.LocalCluster;

@@ -101,13 +101,7 @@ internal static class Display
         return relative.Length < path.Length ? relative : path;
     }
 
-    /// <summary>Returns the path of the picture of a trial's best step. If this machine has none, returns that of the latest one.</summary>
-    public static string FormatPicture(Trial trial)
-    {
-        var folder = System.IO.Path.GetDirectoryName(trial.Sample) ?? "";
-        var best = System.IO.Path.Combine(folder, TrialFolders.NamePicture(trial.BestStep));
-        return FormatPath(trial.HasBestStep && File.Exists(best) ? best : trial.Sample);
-    }
+    public static string FormatPicture(Trial trial) => FormatPath(trial.GetPicture());
 
     /// <summary>Returns a path for a command that the user can copy.</summary>
     public static string QuotePath(string path) => ShellText.Quote(FormatPath(path));

@@ -9,7 +9,7 @@ using Grpc.Core;
 namespace DivCo.Cluster.Results;
 
 /// <summary>
-/// The files of one trial, as messages of the API. Servers answer with them, and so does <see cref="ResultsReader"/> without
+/// The files of one trial, as messages of the API. Servers answer with them, and so does <c>ResultsReader</c> without
 /// a server. Names in requests only select from the listed files; they never become part of a path.
 /// </summary>
 internal sealed class TrialFiles(TrialId id, TrialFolders folders)

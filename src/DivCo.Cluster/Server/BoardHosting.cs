@@ -59,6 +59,7 @@ internal static class BoardHosting
                             {
                                 AllowedHosts = options.Settings.AllowedHosts,
                                 HasTokens = options.Tokens is not null,
+                                OwnResults = options.Tokens is null ? options.Results : null,
                             }
                         )
                     )

@@ -117,3 +117,6 @@ public sealed class ExtendRequestConverter() : MessageConverter<ExtendRequest>(E
 
 [RegisterConverter]
 public sealed class CheckpointConverter() : MessageConverter<Checkpoint>(Checkpoint.Parser);
+
+[RegisterConverter]
+public sealed class ExtensionPlanConverter() : MessageConverter<ExtensionPlan>(ExtensionPlan.Parser);

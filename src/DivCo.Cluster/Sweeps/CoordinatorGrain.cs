@@ -161,7 +161,7 @@ internal sealed class CoordinatorGrain(
     }
 
     public Task<SweepChange> Stop(int? trial, Requester requester, string requestId) =>
-        Change(trial, requester, new RequestId(nameof(Stop), requestId), state =>
+        Change(trial, requester, new RequestId($"{nameof(Stop)} {trial}", requestId), state =>
             (OperatorHold.AddStop(SweepControl.Stop(state, trial), trial, requester), null)
         );
 
@@ -178,7 +178,7 @@ internal sealed class CoordinatorGrain(
         var needsRepair =
             named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
             && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, requester, new RequestId(nameof(Resume), requestId), state =>
+        return await Change(trial, requester, new RequestId($"{nameof(Resume)} {trial} {inexact}", requestId), state =>
             SweepControl.Resume(state, trial, trace, inexact, needsRepair)
         );
     }
@@ -191,6 +191,9 @@ internal sealed class CoordinatorGrain(
 
     public Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester) =>
         ChangeOwn(() => AddExtension(request, given, requester));
+
+    public Task<SweepChange> PlanExtension(ExtendRequest request, Requester requester) =>
+        ChangeOwn(() => Task.FromResult(Plan(request, requester)));
 
     public Task<SweepChange> Delete() => ChangeOwn(() => _deletion.DeleteSweep());
 
@@ -265,6 +268,17 @@ internal sealed class CoordinatorGrain(
 
     private async Task<SweepChange> AddExtension(ExtendRequest request, SweepSpec given, Requester requester)
     {
+        var id = new RequestId(nameof(Extend), request.RequestId);
+        if (id.IsAppliedIn(State))
+        {
+            return new SweepChange(_reader.Summarize());
+        }
+
+        if (Plan(request, requester) is { Plan: null } refused)
+        {
+            return refused;
+        }
+
         await _submissions.SavePlaces(given);
         var kept = await Lengthen(request, requester);
         if (kept.Refusal is not null)
@@ -272,30 +286,27 @@ internal sealed class CoordinatorGrain(
             return kept;
         }
 
-        var change = await Change(null, requester, new RequestId(nameof(Extend), request.RequestId), state =>
-            SweepExtension.Extend(state, request)
-        );
+        var change = await Change(null, requester, id, state => SweepExtension.Extend(state, request));
         return change with { Notice = kept.Notice };
+    }
+
+    private SweepChange Plan(ExtendRequest request, Requester requester)
+    {
+        if (State.Spec is null)
+        {
+            return new SweepChange(null);
+        }
+
+        var (plan, refusal) = ExtensionPlanner.Plan(State with { DecidedAt = time.GetUtcNow() }, request, requester);
+        return plan is null ? new SweepChange(null, refusal) : new SweepChange(_reader.Summarize()) { Plan = plan };
     }
 
     /// <summary>Gives the trials the steps or the epochs of an extension, unless they have those already.</summary>
     private async Task<SweepChange> Lengthen(ExtendRequest request, Requester requester)
     {
-        if (
-            State.Spec is null
-            || request.Spec is null
-            || LongerTraining.Find(State.Spec, request.Spec) is not { } longer
-        )
+        if (LongerTraining.Find(State.Spec!, request.Spec) is not { } longer)
         {
             return new SweepChange(null);
-        }
-
-        if (
-            LongerTraining.FindRefusal(State, longer, state => SweepExtension.Extend(state, request).Refusal) is
-            { } refusal
-        )
-        {
-            return new SweepChange(null, refusal);
         }
 
         var folder = Folder;
@@ -619,7 +630,9 @@ internal sealed class CoordinatorGrain(
 
     private async Task Write(CoordinatorState next)
     {
-        if (!SweepPlan.IsDecision(State, next))
+        // Remember a request even if it changes nothing now, or its repetition could undo a later one.
+        var hasNewRequest = _record.IsKnown && !ReferenceEquals(State.AppliedRequests, next.AppliedRequests);
+        if (!hasNewRequest && !SweepPlan.IsDecision(State, next))
         {
             return;
         }

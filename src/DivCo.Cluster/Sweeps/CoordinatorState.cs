@@ -85,6 +85,10 @@ public sealed record CoordinatorState
 
     /// <summary>False for a stored sweep that has ranked each trial by its last measurement. It keeps that ranking.</summary>
     public bool RanksByBest { get; init; }
+
+    /// <summary>True if the goal is the default one, and the client hasn't run the loop to see whether it validates.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasUncheckedGoal { get; init; }
 }
 
 /// <summary>A checkpoint that the sweep no longer keeps. Its folder has to be deleted.</summary>

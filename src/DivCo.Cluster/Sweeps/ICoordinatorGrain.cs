@@ -68,6 +68,10 @@ public interface ICoordinatorGrain : ISweepReports
     /// <param name="given">The spec with the present places of the sweep's images and code, which are saved first.</param>
     Task<SweepChange> Extend(ExtendRequest request, SweepSpec given, Requester requester);
 
+    /// <summary>Returns the <see cref="SweepChange.Plan"/> of <see cref="Extend"/>, or its refusal. Changes nothing.</summary>
+    /// <inheritdoc cref="Extend" path="/param[@name='request']"/>
+    Task<SweepChange> PlanExtension(ExtendRequest request, Requester requester);
+
     /// <summary>Waits until the files that are being written to the sweep's folder are complete. Returns false if the sweep doesn't exist.</summary>
     Task<bool> FlushFiles();
 

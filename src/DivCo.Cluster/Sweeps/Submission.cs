@@ -23,6 +23,9 @@ public sealed record Submission(SweepSpec Spec, Requester Requester, byte[]? Cal
     /// <summary>True to trust the code and the stored files that the sweep already has.</summary>
     public bool TrustsCode { get; init; }
 
+    /// <inheritdoc cref="CoordinatorState.HasUncheckedGoal"/>
+    public bool HasUncheckedGoal { get; init; }
+
     /// <summary>True if the sweep knows its images or its code under other paths than the given ones.</summary>
     internal bool HasNewPlaces => Given is not null && !Given.Equals(Spec);
 

@@ -65,6 +65,11 @@ internal static class SubmissionRules
         var requester = submission.Requester;
         var wanted = SweepControl.Submit(found, submission.Spec, now, submission.Trace);
         wanted = wanted with { Inexact = submission.Inexact || found.Inexact };
+        if (found.Spec is null)
+        {
+            wanted = wanted with { HasUncheckedGoal = submission.HasUncheckedGoal };
+        }
+
         if (found.SubmittedBy is null)
         {
             wanted = wanted with { SubmittedBy = requester.Name, Team = requester.Team };

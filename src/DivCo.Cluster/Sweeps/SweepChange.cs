@@ -17,6 +17,9 @@ public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
     /// <summary>True if a submission was refused because another cluster trains the sweep.</summary>
     public bool IsTrainedElsewhere { get; init; }
 
+    /// <summary>Null unless the caller has only asked what an extension would do.</summary>
+    public ExtensionPlan? Plan { get; init; }
+
     /// <summary>Size of the files of deleted trials.</summary>
     public long Bytes { get; init; }
 }

@@ -73,7 +73,21 @@ internal static class SweepExtension
     public static (CoordinatorState? State, string? Refusal) Extend(CoordinatorState state, ExtendRequest request)
     {
         int? priority = request.HasPriority ? request.Priority : null;
-        return Extend(state, request.Spec, request.MoreTrials, request.Limits, priority, request.Confirm);
+        var (next, refusal) = Extend(
+            state,
+            request.Spec,
+            request.MoreTrials,
+            request.Limits,
+            priority,
+            request.Confirm
+        );
+        if (next is null)
+        {
+            return (null, refusal);
+        }
+
+        next = request.Resume ? SweepControl.Resume(next, index: null) : next;
+        return (next with { Inexact = request.Inexact || next.Inexact }, null);
     }
 
     /// <summary>Returns the sweep with its new spec, or the reason for refusing it.</summary>
@@ -121,10 +135,11 @@ internal static class SweepExtension
             }
         );
         next.Limits.MaxTrials += moreTrials + CountOutside(widened, next);
+        var addsTrials = moreTrials > 0 || limits?.MaxTrials > state.Spec!.Limits.MaxTrials;
         var refusal = SweepControl.FindResumeRefusal(state with { Spec = next }, null)
             ?? Join(SweepSpecRules.Check(ResolvedSpec.Of(next)).Concat(Check(state, next)))
             ?? CheckFailureLimit(state, next)
-            ?? (moreTrials > 0 ? CheckSearchEnd(state, next) ?? CheckExhausted(widened, next) : null)
+            ?? (addsTrials ? CheckSearchEnd(state, next) ?? CheckExhausted(widened, next) : null)
             ?? CheckExistingTrials(widened, next);
         if (refusal is not null)
         {

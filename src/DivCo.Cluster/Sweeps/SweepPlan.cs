@@ -196,6 +196,11 @@ internal static class SweepPlan
             state = SweepControl.Stop(state, $"trial {lacking.Index} shows that the goal is wrong");
         }
 
+        if (state.StopReason is null && MissingGoal.ExplainDefault(state) is { } missing)
+        {
+            state = SweepControl.Stop(state, missing);
+        }
+
         state = EarlyStopping.ApplyRule(SearchEnd.Apply(TimeLimits.Apply(state)));
         var active = state.Live().Count();
         var maxLive = TrialSearch.MaxLive(state);
@@ -363,7 +368,10 @@ internal static class SweepPlan
         if (state.StopReason is not null)
         {
             var unlessFailed = TimeLimits.IsOver(state) ? SweepPhase.Succeeded : SweepPhase.Stopped;
-            var hasFailed = HasTooManyFailures(state, state.Spec!) || FindLackOfGoal(state) is not null;
+            var hasFailed =
+                HasTooManyFailures(state, state.Spec!)
+                || FindLackOfGoal(state) is not null
+                || MissingGoal.ExplainDefault(state) is not null;
             var phase = hasFailed ? SweepPhase.Failed : unlessFailed;
             return state with { Phase = phase, Reason = DescribeProgress(state, total) };
         }

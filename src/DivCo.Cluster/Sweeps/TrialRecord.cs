@@ -67,6 +67,10 @@ public sealed record TrialRecord
     /// </summary>
     public IReadOnlyList<StepValues> Values { get; init; } = [];
 
+    /// <summary>The first step at which a goal was NaN or infinite. <see cref="Values"/> may no longer have it. Null if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public int? NotFiniteAt { get; init; }
+
     /// <summary>The stopping rule's reason for halting the trial or letting it continue, as shown to users.</summary>
     public string StoppingReason { get; init; } = "";
 

@@ -31,9 +31,6 @@ public sealed record CheckpointEntry(
     /// <summary>Message that names the metrics that aren't finite, and their first bad rows. Null if there are none.</summary>
     public string? BadRows { get; init; }
 
-    /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
-    public int? EarlierPicture { get; init; }
-
     /// <summary>
     /// False if the checkpoint lacks the metrics of its sample images. A trial can resume from it, but no rule may judge it. Unless it
     /// <see cref="IsForRecovery"/>, the trial's next run computes the metrics and reports the checkpoint again.
@@ -137,7 +134,6 @@ public sealed record CheckpointEntry(
             BadRows = written.Samples?.BadRows is { Count: > 0 } rows
                 ? $"has a checkpoint whose {BadRowText.Describe(rows)}"
                 : null,
-            EarlierPicture = written.EarlierPicture,
             SeededStart = written.Manifest.SeededStart?.Checksum,
             SeededAt = written.Manifest.SeededStart?.Place,
             HardwareClass = written.Manifest.HardwareClass,

@@ -148,7 +148,7 @@ internal sealed record ResumePoint(CheckpointEntry? Checkpoint)
     private static ResumePoint WaitUnlessInexact(string problem) =>
         Wait(
             TrialConflict.NotExact,
-            $"{problem}; to continue from it with weights that can't be reproduced bit for bit, add inexact=True (--inexact)"
+            $"{problem}; to continue from it with weights that can't be reproduced bit for bit, run divco resume SWEEP --inexact, or add inexact=True (--inexact) to your call"
         );
 
     private static string AdviseInstructions(string needed, string offered) =>

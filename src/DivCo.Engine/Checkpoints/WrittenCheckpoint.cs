@@ -16,9 +16,6 @@ public sealed record WrittenCheckpoint(string Name, string Path, string Manifest
     /// <summary>True if the checkpoint has the metrics of its sample images, or those of a loop's validation.</summary>
     public bool HasSampleMetrics => Samples is not null || Validation is not null;
 
-    /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
-    public int? EarlierPicture => Samples?.EarlierPicture ?? Manifest.EarlierPicture;
-
     /// <summary>Metrics from the manifest, the validation, the sample images and the evaluation.</summary>
     public IReadOnlyDictionary<string, double> Metrics =>
         new SortedDictionary<string, double>(

@@ -1,7 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
+using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
@@ -74,6 +76,19 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
         }
     }
 
+    /// <summary>Finds all images of a sweep, whether they have moved, were uploaded or were downloaded, and checks that they are the same.</summary>
+    /// <param name="spec">A complete spec: the stored one, or one with new paths.</param>
+    /// <exception cref="DatasetException">The images are missing, can't be used, are too few for a search, or aren't those of the sweep.</exception>
+    public void CheckAll(SweepSpec spec)
+    {
+        var moved = new DatasetPlaces(sweepFolder).FindMoved(spec);
+        foreach (var request in SweepDatasets.ListSources(spec, dataRoot))
+        {
+            Check(request, moved.GetValueOrDefault(request.Path ?? ""));
+            SearchValidation.Require(spec, WithOwnReader(request) with { Path = Locate(request) });
+        }
+    }
+
     /// <summary>Checks that new trials would get the same training and test images as the sweep's other trials. Records nothing.</summary>
     /// <param name="request">The training images of the new trials.</param>
     /// <param name="knownAs">The path of the images in the sweep's spec, if the user has given a new one. Otherwise null.</param>
@@ -96,6 +111,19 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
             {
                 // The sweep began without test rows too.
             }
+        }
+    }
+
+    /// <summary>Gives the hashes and the places of the images to a new folder, in which the sweep goes on with the same images.</summary>
+    /// <exception cref="IOException">A file can't be copied, or is a link.</exception>
+    public void CopyTo(SweepFolder successor)
+    {
+        var records = sweepFolder.Resolve(Path.GetDirectoryName(sweepFolder.DatasetPlaces)!);
+        foreach (var file in Directory.Exists(records) ? Directory.GetFiles(records, "*.json") : [])
+        {
+            DurableFolder.Create(Path.GetDirectoryName(successor.DatasetPlaces)!);
+            using var record = File.OpenRead(sweepFolder.Resolve(file));
+            AtomicFile.Write(successor.GetDatasetFile(Path.GetFileNameWithoutExtension(file)), record.CopyTo);
         }
     }
 

@@ -64,7 +64,15 @@ public sealed class AccessRulesTests
             || verb.StartsWith("List", StringComparison.Ordinal)
             || verb.StartsWith("Download", StringComparison.Ordinal)
                 ? AccessRole.Viewer
-            : verb is "Submit" or "Stop" or "Resume" or "Delete" or "Extend" or "DeleteTrials" or "Upload"
+            : verb
+                is "Submit"
+                    or "Stop"
+                    or "Resume"
+                    or "Delete"
+                    or "Extend"
+                    or "PlanExtension"
+                    or "DeleteTrials"
+                    or "Upload"
                 ? AccessRole.Submitter
             : AccessRole.Operator;
         Assert.Equal(expected, AccessRules.RoleFor(method));

@@ -39,7 +39,8 @@ public sealed class BestModelTests
     public void A_later_NaN_takes_nothing_away_and_a_deleted_trial_keeps_its_value()
     {
         var state = SweepControl.MarkDeleted(Finish(Begin(), [0.9, 0.1, 0.8], [0.5, 0.6, double.NaN]), [0]);
-        Assert.Equal([(0, 20, 0.1), (1, 10, 0.5)], ListResults(state));
+        Assert.Equal([(1, 10, 0.5)], ListResults(state));
+        Assert.Equal(0.1, TrialResult.FindValue(state, state.Trials[0]));
         Assert.Equal(1, TrialRanking.FindBest(state)!.Index);
     }
 

@@ -9,13 +9,13 @@ public sealed class DeletedTrialTests
     private readonly CoordinatorState _ended = PaperSweep.Run(Specs.Random(), (trial, _) => trial.Index);
 
     [Fact]
-    public void A_deleted_trial_keeps_its_rank_but_is_no_longer_the_best()
+    public void A_deleted_trial_loses_its_rank_and_the_others_keep_their_order()
     {
         var order = TrialRanking.Create(_ended).Trials.Select(trial => trial.Index).ToList();
         var state = SweepControl.MarkDeleted(_ended, [order[0]]);
 
         Assert.True(SweepPlan.IsDecision(_ended, state));
-        Assert.Equal(order, TrialRanking.Create(state).Trials.Select(trial => trial.Index));
+        Assert.Equal(order[1..], TrialRanking.Create(state).Trials.Select(trial => trial.Index));
         Assert.Equal(order[1], TrialRanking.FindBest(state)!.Index);
     }
 

@@ -73,8 +73,7 @@ public sealed class SweepExtensionTests
         string? Refuse(int steps)
         {
             var asked = ResolvedSpec.Of(StoredChoices.WithLength(state.Spec!, new() { Steps = steps })).Complete;
-            var longer = LongerTraining.Find(state.Spec!, asked)!;
-            return LongerTraining.FindRefusal(state, longer, next => SweepExtension.Extend(next, asked, 0).Refusal);
+            return ExtensionPlanner.Plan(state, new() { Spec = asked }, new("alice", IsOperator: false)).Refusal;
         }
     }
 

@@ -55,8 +55,11 @@ internal sealed class FakeCluster : IAsyncDisposable
     /// <summary>The calls that submitted, watched, stopped or resumed, such as "stop demo".</summary>
     public List<string> Calls { get; } = [];
 
-    /// <summary>The request ids of the extensions so far.</summary>
-    public HashSet<string> Extensions { get; } = [];
+    /// <summary>The request ids of the stops and the extensions so far.</summary>
+    public HashSet<string> Requests { get; } = [];
+
+    /// <summary>Returns what an extension will do, or throws its refusal.</summary>
+    public Func<ExtendRequest, ExtensionPlan> Plan { get; set; } = _ => new() { Effects = { "It trains on." } };
 
     /// <summary>A copy of the cluster's only sweep.</summary>
     public Sweep Sweep => ReadAll(sweep => sweep.Clone()).Single();

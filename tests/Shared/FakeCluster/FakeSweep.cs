@@ -221,7 +221,7 @@ internal static class FakeSweep
         return sweep;
     }
 
-    /// <summary>Updates the counts, ranks and best trial of a sweep from its trials.</summary>
+    /// <summary>Updates the counts, results, ranks and best trial of a sweep from its trials.</summary>
     public static Sweep UpdateSummary(Sweep sweep)
     {
         var trials = sweep.Status.Trials;
@@ -239,6 +239,13 @@ internal static class FakeSweep
         foreach (var trial in trials)
         {
             trial.ClearRank();
+            if (trial.HasValue)
+            {
+                trial.ResultStep = trial.HasBestStep ? trial.BestStep : trial.Step / Every * Every;
+                trial.ResultSample = TrialFolders.NamePicture(trial.ResultStep);
+                trial.ResultMetrics.Clear();
+                trial.ResultMetrics.Add(trial.BestCheckpoint?.Metrics ?? trial.Metrics);
+            }
         }
 
         var ranked = trials

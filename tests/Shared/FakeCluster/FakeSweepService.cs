@@ -193,7 +193,9 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
             return Task.FromResult(FakeSweep.With(listed, State.Stopping, 120));
         }
 
-        return Task.FromResult(SetState(request.Id, State.Stopped));
+        return Task.FromResult(
+            IsRepeated(request.RequestId) ? cluster.Find(request.Id) : SetState(request.Id, State.Stopped)
+        );
     }
 
     public override Task<Sweep> Resume(ResumeRequest request, ServerCallContext context)
@@ -203,16 +205,23 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         return Task.FromResult(SetState(request.Id, State.Queued));
     }
 
+    public override Task<ExtensionPlan> PlanExtension(ExtendRequest request, ServerCallContext context)
+    {
+        cluster.Admit(context, AccessRole.Submitter);
+        return Task.FromResult(cluster.Plan(request));
+    }
+
     public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
     {
         // The real cluster also refuses too many trials, but with a different message.
-        if (request.MoreTrials >= SweepLimits.MaxTrials)
+        if (request.MoreTrials + (request.Limits?.MaxTrials ?? 0) >= SweepLimits.MaxTrials)
         {
             throw new RpcException(new(StatusCode.FailedPrecondition, "limits.max_trials is out of range"));
         }
 
         cluster.Admit(context, AccessRole.Submitter);
-        if (request.RequestId != "" && !cluster.Extensions.Add(request.RequestId))
+        cluster.Plan(request);
+        if (IsRepeated(request.RequestId))
         {
             return Task.FromResult(cluster.Find(request.Id));
         }
@@ -233,6 +242,8 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         });
         return Task.FromResult(extended);
     }
+
+    private bool IsRepeated(string requestId) => requestId != "" && !cluster.Requests.Add(requestId);
 
     /// <summary>Sets the state of a sweep or a trial. A sweep follows its only trial.</summary>
     private Sweep SetState(string id, State state)

@@ -4,6 +4,7 @@ using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
@@ -344,6 +345,7 @@ internal sealed class SweepFinder(
         var (sweep, recorded) = old;
         return sweep.Status is { State: State.Succeeded, Counts: not null }
             && sweeps.Reader is { } reader
+            && SweepFiles.ShowSuccess(new(sweep.Status.Results)) // a server completes the files after a kill
             && recorded != SweepCall.None // a server compares the images
             && !sweep.Spec.Trial.HasStartFrom // a server verifies that checkpoint
             && recorded.Move(sweep.Spec, spec).Places.SequenceEqual(recorded.Places)

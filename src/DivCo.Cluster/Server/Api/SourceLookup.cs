@@ -1,6 +1,5 @@
 using DivCo.Api.V1;
 using DivCo.Cluster.Options;
-using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Training;

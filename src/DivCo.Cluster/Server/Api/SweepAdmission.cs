@@ -4,7 +4,6 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Images;
-using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Grpc.Core;
@@ -41,6 +40,16 @@ internal sealed class SweepAdmission(
         }
     }
 
+    /// <summary>Checks the settings, and the permission to run their code. This is the quick start of <see cref="Check"/>.</summary>
+    /// <exception cref="RpcException">A check failed.</exception>
+    public void CheckSettings(string id, ResolvedSpec resolved, Sweep? existing)
+    {
+        var spec = resolved.Complete;
+        Refuse([.. SweepSpecRules.Check(resolved), .. EpochFields.CheckCounted(spec)]);
+        var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
+        Refuse(options.CheckCode(call?.Locate(spec) ?? spec));
+    }
+
     /// <summary>Checks the settings, the permission to run code, the caller's right to read the images, the uploads and the data, in this order.</summary>
     /// <param name="id">Id of the sweep, whose results may exist even if the sweep is new to this cluster.</param>
     /// <param name="resolved">The spec of the new trials.</param>
@@ -57,9 +66,7 @@ internal sealed class SweepAdmission(
     )
     {
         var spec = resolved.Complete;
-        Refuse([.. SweepSpecRules.Check(resolved), .. EpochFields.CheckCounted(spec)]);
-        var call = existing is null ? null : SweepCall.Read(options.GetSweepFolder(id));
-        Refuse(options.CheckCode(call?.Locate(spec) ?? spec));
+        CheckSettings(id, resolved, existing);
         await CheckDevices(spec);
 
         // A sweep keeps the folders that its submitter was allowed to read, even if an operator extends it.
@@ -226,8 +233,6 @@ internal sealed class SweepAdmission(
     {
         var folder = options.GetSweepFolder(id);
         var record = new DatasetRecord(folder, options.DataRoot);
-        var moved = new DatasetPlaces(folder).FindMoved(spec);
-        var sets = SweepDatasets.ListSources(spec, options.DataRoot);
         var limit = mustFinish ? _comparisonTimeout : _checkTimeout;
         using var timeout = new CancellationTokenSource();
         var ended = timeout.Token;
@@ -237,13 +242,7 @@ internal sealed class SweepAdmission(
                     () =>
                     {
                         using var reading = new ReadingScope(_ => { }, _checkTimeout, ended); // the trials continue the pack
-                        foreach (var request in sets)
-                        {
-                            record.Check(request, moved.GetValueOrDefault(request.Path ?? ""));
-                            var path = new DatasetPlaces(folder).Locate(request, sha256: null);
-                            SearchValidation.Require(spec, request with { Path = path });
-                        }
-
+                        record.CheckAll(spec);
                         ProbeNetworks(spec, folder, options);
                     },
                     ended

@@ -34,6 +34,9 @@ internal sealed class SweepService(
     public override Task<Sweep> Extend(ExtendRequest request, ServerCallContext context) =>
         Submitter.Extend(request, context);
 
+    public override Task<ExtensionPlan> PlanExtension(ExtendRequest request, ServerCallContext context) =>
+        Submitter.PlanExtension(request, context);
+
     public override async Task<Sweep> Get(GetSweepRequest request, ServerCallContext context)
     {
         var sweep = await _sweeps.Get(SweepDirectory.RequireValidId(request.Id));

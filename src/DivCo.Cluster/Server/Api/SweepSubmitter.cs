@@ -3,6 +3,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Cluster.Sweeps;
 using DivCo.Formats;
+using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Grpc.Core;
@@ -95,6 +96,7 @@ internal sealed class SweepSubmitter(
             Source = source,
             Given = spec,
             TrustsCode = request.TrustCode,
+            HasUncheckedGoal = request.Call.IsEmpty && resolved.Given.Goal.Count == 0,
         };
         var submitted = await sweeps.GetCoordinator(id).Submit(submission);
         if (submitted.IsTrainedElsewhere)
@@ -127,6 +129,40 @@ internal sealed class SweepSubmitter(
 
     public async Task<Sweep> Extend(ExtendRequest request, ServerCallContext context)
     {
+        request.RequestId = RequestId.Describe(request);
+        var (sweep, resolved) = await ResolveExtension(request, context);
+        var spec = request.Spec is null ? null : resolved.Complete;
+        var known = await admission.Check(sweep.Id, resolved, sweep, context);
+        var warnings = await admission.CheckDemand(ReadDemand(request, spec, sweep), sweep.Status.SubmittedBy);
+        options.Trust.Admit(CodeInput.List(spec ?? new()));
+        request.Spec = spec is null ? null : WithKnownNames(sweep.Id, known);
+        var change = await sweeps.Change(sweep.Id, context, (coordinator, _) =>
+            coordinator.Extend(request, spec ?? sweep.Spec, SweepCaller.GetRequester(context))
+        );
+        return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings.Prepend(change.Notice).OfType<string>()) };
+    }
+
+    public async Task<ExtensionPlan> PlanExtension(ExtendRequest request, ServerCallContext context)
+    {
+        var (sweep, resolved) = await ResolveExtension(request, context);
+        admission.CheckSettings(sweep.Id, resolved, sweep);
+        if (request.Spec is not null)
+        {
+            request.Spec = WithKnownNames(sweep.Id, WithKnownPaths(sweep.Id, resolved.Complete));
+        }
+
+        var change = await sweeps.Change(sweep.Id, context, (coordinator, _) =>
+            coordinator.PlanExtension(request, SweepCaller.GetRequester(context))
+        );
+        return change.Plan!;
+    }
+
+    /// <summary>Returns the sweep, and the spec that an extension asks for. A request for other steps or epochs gets a spec.</summary>
+    private async Task<(Sweep Sweep, ResolvedSpec Asked)> ResolveExtension(
+        ExtendRequest request,
+        ServerCallContext context
+    )
+    {
         if (request.MoreTrials is < 0 or > SweepLimits.MaxTrials)
         {
             throw ApiErrors.InvalidSpec([
@@ -140,24 +176,34 @@ internal sealed class SweepSubmitter(
             request.Spec = StoredChoices.WithLength(request.Spec ?? sweep.Spec, request);
         }
 
-        var asked = request.Spec is null ? sweep.Spec : StoredChoices.Keep(request.Spec, sweep.Spec);
-        var resolved = Resolve(asked, sweep.Spec.Name);
-        SweepSpec? spec = null;
-        if (request.Spec is not null)
+        if (request.Spec is null)
         {
-            (resolved, _) = await sources.AddOrigin(sweep.Id, await SweepAdmission.AddAssembly(resolved));
-            spec = resolved.Complete;
+            return (sweep, Resolve(sweep.Spec, sweep.Spec.Name));
         }
 
-        var known = await admission.Check(sweep.Id, resolved, sweep, context);
-        var warnings = await admission.CheckDemand(ReadDemand(request, spec, sweep), sweep.Status.SubmittedBy);
-        known = SweepCall.Read(options.GetSweepFolder(sweep.Id))?.WithKnownNames(known) ?? known;
-        options.Trust.Admit(CodeInput.List(spec ?? new()));
-        request.Spec = spec is null ? null : known;
-        var change = await sweeps.Change(sweep.Id, context, (coordinator, _) =>
-            coordinator.Extend(request, spec ?? sweep.Spec, SweepCaller.GetRequester(context))
-        );
-        return new(change.Sweep) { SubmitNotice = string.Join('\n', warnings.Prepend(change.Notice).OfType<string>()) };
+        var asked = Resolve(StoredChoices.Keep(request.Spec, sweep.Spec), sweep.Spec.Name);
+        if (TrainingHalf.Of(asked.Given).CheckNewSearch(asked, sweep.Spec) is { } error)
+        {
+            throw new RpcException(new Grpc.Core.Status(StatusCode.InvalidArgument, error));
+        }
+
+        var (resolved, _) = await sources.AddOrigin(sweep.Id, await SweepAdmission.AddAssembly(asked));
+        return (sweep, resolved);
+    }
+
+    private SweepSpec WithKnownNames(string id, SweepSpec spec) =>
+        SweepCall.Read(options.GetSweepFolder(id))?.WithKnownNames(spec) ?? spec;
+
+    private SweepSpec WithKnownPaths(string id, SweepSpec spec)
+    {
+        try
+        {
+            return new DatasetPlaces(options.GetSweepFolder(id)).WithKnownPaths(spec);
+        }
+        catch (DatasetException e)
+        {
+            throw ApiErrors.Refused(e.Message);
+        }
     }
 
     /// <summary>Returns the spec after an extension. It only has a priority if the caller asks for one.</summary>

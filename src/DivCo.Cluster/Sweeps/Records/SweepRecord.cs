@@ -57,6 +57,9 @@ internal sealed class SweepRecord(
     /// <summary>The sweep. Without a record, it's the one in the folder, as stopped. It has no spec if there is none either.</summary>
     public CoordinatorState State { get; private set; } = new();
 
+    /// <summary>The work of the trials that were training when the sweep in the folder was interrupted.</summary>
+    public IReadOnlyList<UnreportedWork> Unreported { get; private set; } = [];
+
     /// <summary>True if this cluster has a record of the sweep, and the folder belongs to it or can't be reached.</summary>
     public bool IsKnown => _last is not null;
 
@@ -320,6 +323,7 @@ internal sealed class SweepRecord(
         OtherCluster = _mayRunElsewhere ? await Task.Run(FindOtherCluster) : null;
         var deleted = await Task.Run(() => Enumerable.Range(0, found.Trials.Count).Where(folder.IsDeleted).ToList());
         State = SweepControl.MarkDeleted(SweepControl.Interrupt(found), deleted);
+        Unreported = takeover == Takeover.Continue ? [] : await Task.Run(() => UnreportedWork.Read(found, folder));
         var isLeftToOthers = takeover == Takeover.Continue && (OtherCluster is not null || await IsTrainedElsewhere());
         if (takeover == Takeover.OnRequest || isLeftToOthers)
         {

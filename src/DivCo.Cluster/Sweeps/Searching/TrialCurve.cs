@@ -21,7 +21,10 @@ internal static class TrialCurve
 
         var last = bySteps.Keys.LastOrDefault();
         trial = trial with { Values = [.. bySteps.Values.Where(values => !values.IsClosing || values.Step == last)] };
-        return trial with { Values = Shorten(state, trial) };
+        var notFinite = measured.FirstOrDefault(entry =>
+            !entry.IsUnmeasured && spec.Goal.Any(goal => !double.IsFinite(entry.Metrics[goal.Name]))
+        );
+        return trial with { Values = Shorten(state, trial), NotFiniteAt = trial.NotFiniteAt ?? notFinite?.Step };
     }
 
     private static bool HasGoals(SweepSpec spec, CheckpointEntry entry) =>

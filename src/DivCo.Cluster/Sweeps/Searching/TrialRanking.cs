@@ -8,7 +8,7 @@ namespace DivCo.Cluster.Sweeps;
 /// The ranking of a sweep's trials, best first. The web page, tables, files and clients all show this order.
 /// Each trial counts with its <see cref="TrialResult"/>. Finished trials come first, and then those that ran out of the sweep's time.
 /// Unfinished ones follow, compared at a step that they share. Pruned trials come last, compared with those of the same rung.
-/// A trial that failed, collapsed or has no finite value isn't ranked.
+/// A trial that failed, collapsed, was deleted or has no finite value isn't ranked.
 /// </summary>
 internal sealed class TrialRanking
 {
@@ -26,19 +26,17 @@ internal sealed class TrialRanking
     public IReadOnlyList<TrialRecord> Trials { get; }
 
     /// <summary>Ranks the trials of a sweep. Trials that differ only in their seeds stay together, at the place of their <see cref="SeedGroup"/>.</summary>
-    public static TrialRanking Create(CoordinatorState state) => new(state, ComputeStandings(state, FindPlaces(state)));
+    public static TrialRanking Create(CoordinatorState state) => new(state, ComputeShown(state));
 
     /// <summary>Ranks each trial by its own values, not by the mean over several seeds.</summary>
     /// <param name="isIncluded">Selects the trials to compare.</param>
     public static TrialRanking ByValue(CoordinatorState state, Func<TrialRecord, bool> isIncluded) =>
         new(state, ComputeStandings(state, places: null, isIncluded));
 
-    /// <summary>Returns the best trial that wasn't deleted. Null if no such trial is ranked.</summary>
+    /// <summary>Returns the first trial of <see cref="Create"/>, without sorting the others. Null if no trial is ranked.</summary>
     public static TrialRecord? FindBest(CoordinatorState state)
     {
-        var standings = ComputeStandings(state, FindPlaces(state))
-            .Where(entry => !state.Trials[entry.Key].IsDeleted)
-            .ToList();
+        var standings = ComputeShown(state);
         return standings.Count == 0 ? null : state.Trials[standings.MinBy(entry => entry.Value).Key];
     }
 
@@ -100,6 +98,10 @@ internal sealed class TrialRanking
     /// <summary>Returns the trial's position. Trials that aren't ranked come last, ordered by index.</summary>
     public Standing StandingOf(TrialRecord trial) =>
         _standings.TryGetValue(trial.Index, out var standing) ? standing : Standing.Unranked(trial.Index);
+
+    /// <summary>Deleted trials lose their ranks only at the end, so that a deletion doesn't reorder the others.</summary>
+    private static Dictionary<int, Standing> ComputeShown(CoordinatorState state) =>
+        ComputeStandings(state, FindPlaces(state)).Where(entry => !state.Trials[entry.Key].IsDeleted).ToDictionary();
 
     private static Dictionary<int, int> FindPlaces(CoordinatorState state) =>
         SeedGroup

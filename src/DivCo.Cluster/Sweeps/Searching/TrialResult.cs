@@ -36,6 +36,22 @@ internal static class TrialResult
     public static double? FindValue(CoordinatorState state, TrialRecord trial) =>
         Find(state, trial)?.Values[0] is { } value && double.IsFinite(value) ? value : null;
 
+    /// <summary>Returns the metrics of the step with which a trial counts. If its checkpoint is gone, only the goals are known.</summary>
+    /// <param name="result">The result of <see cref="Find"/>.</param>
+    public static Dictionary<string, double> ListMetrics(CoordinatorState state, TrialRecord trial, StepValues result)
+    {
+        if (trial.Checkpoints.LastOrDefault(entry => entry.Step == result.Step && entry.HasMetrics) is { } checkpoint)
+        {
+            return checkpoint.Metrics;
+        }
+
+        return state
+            .Spec!.Goal.Select(goal => goal.Name)
+            .Zip(result.Values)
+            .DistinctBy(one => one.First)
+            .ToDictionary();
+    }
+
     /// <summary>Returns the step of the checkpoint that users get. Null if that's simply the last one.</summary>
     public static int? FindBestStep(CoordinatorState state, TrialRecord trial) =>
         CountsBest(state, trial) && Find(state, trial) is { } best && double.IsFinite(best.Values[0])

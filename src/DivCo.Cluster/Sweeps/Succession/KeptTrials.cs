@@ -34,6 +34,7 @@ internal static class KeptTrials
             RunningSince = null,
             RunTime = old.RunTime,
             RanksByBest = old.RanksByBest,
+            AppliedRequests = old.AppliedRequests,
             Trials = trials,
             ChecksKeptTrials = true,
         };
@@ -95,6 +96,7 @@ internal static class KeptTrials
             // With more steps, no stopping rule may halt the trials that had reached the end. One of them is the winner.
             LastCheckedStep = old.Phase == TrialPhase.Succeeded ? TrialRecord.NeverCheck : old.LastCheckedStep,
             PrunedAt = staysHalted && old.PrunedAt <= step ? old.PrunedAt : null,
+            NotFiniteAt = changedFrom is null && old.NotFiniteAt <= step ? old.NotFiniteAt : null,
             Checkpoints = checkpoints,
             Collapse = old.HasDiverged ? new() : old.Collapse,
             Changes = [.. changes.Where(change => change.Step > 0).DistinctBy(change => change.Step)],

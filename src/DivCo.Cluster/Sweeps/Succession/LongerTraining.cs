@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Cluster.Trials;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
 
@@ -8,9 +9,14 @@ namespace DivCo.Cluster.Sweeps;
 internal static class LongerTraining
 {
     /// <summary>Returns the stored spec with the new length, and with the fields that follow from it. Null if the length stays the same.</summary>
-    /// <param name="asked">A complete spec.</param>
-    public static SweepSpec? Find(SweepSpec stored, SweepSpec asked)
+    /// <param name="asked">A complete spec. Null if the extension has none.</param>
+    public static SweepSpec? Find(SweepSpec stored, SweepSpec? asked)
     {
+        if (asked is null)
+        {
+            return null;
+        }
+
         var paths = (
             from change in SettingChanges.List(stored, asked, isPlace: _ => true)
             where change.KeepsTrials && change.Field.StartsWith("trial.", StringComparison.Ordinal)
@@ -32,14 +38,61 @@ internal static class LongerTraining
         return longer;
     }
 
-    /// <summary>Returns why the extension would fail once the trials have their new length. Null if it wouldn't.</summary>
-    /// <param name="longer">The result of <see cref="Find"/>.</param>
-    /// <param name="extend">Returns the refusal of the rest of the extension.</param>
-    public static string? FindRefusal(CoordinatorState state, SweepSpec longer, Func<CoordinatorState, string?> extend)
+    /// <summary>Returns true if a spec has another length, and would measure the same values for the checkpoints so far.</summary>
+    public static bool KeepsResults(CoordinatorState old, SweepSpec spec)
     {
-        var next = state.With(state.Trials.Select(trial => trial with { Resolved = null })) with { Spec = longer };
-        return next.Trials.FirstOrDefault(trial => trial.Step > SweepPlan.GetLastStep(longer, trial)) is { } beyond
-            ? $"trial.steps: is {SweepPlan.GetLastStep(longer, beyond)}, but trial {beyond.Index} has trained {beyond.Step}; ask for more, or submit a new sweep"
-            : extend(next);
+        var stored = old.Spec!;
+        return old.MetricsVersion == MetricVersion.Current
+            && stored.Goal.Equals(spec.Goal)
+            && Equals(stored.Trial.Evaluation, spec.Trial.Evaluation)
+            && Equals(stored.Trial.Metrics, spec.Trial.Metrics)
+            && Find(stored, spec) is not null;
+    }
+
+    /// <summary>Returns the sweep with the new length, but with its trials as they are now.</summary>
+    /// <param name="longer">The result of <see cref="Find"/>.</param>
+    public static CoordinatorState Apply(CoordinatorState state, SweepSpec longer) =>
+        state.With(state.Trials.Select(trial => trial with { Resolved = null })) with
+        {
+            Spec = longer,
+        };
+
+    /// <summary>Returns why a trial can't train to its new length. Null if all can.</summary>
+    /// <param name="next">The sweep with its new length and its new limits.</param>
+    public static string? FindRefusal(CoordinatorState next)
+    {
+        var spec = next.Spec!;
+        if (next.Trials.FirstOrDefault(trial => trial.Step > SweepPlan.GetLastStep(spec, trial)) is { } beyond)
+        {
+            return $"trial.steps: is {SweepPlan.GetLastStep(spec, beyond)}, but trial {beyond.Index} has trained {beyond.Step}; ask for more, or submit a new sweep";
+        }
+
+        var late = next.Trials.Where(trial => !trial.IsDeleted && TimeLimits.IsOver(next, trial));
+        return late.MaxBy(trial => trial.TrainingTime) is { } slowest
+            ? $"trial {slowest.Index} has reached limits.max_trial_hours ({spec.Limits.MaxTrialHours}), so it can't train more steps; "
+                + $"raise that limit too, as in --set limits.max_trial_hours={Math.Ceiling(slowest.TrainingTime.TotalHours * 2)}"
+            : null;
+    }
+
+    /// <summary>Returns true if a trial trains on with the new length. A stopping rule's verdict stays, and so does that of the patience.</summary>
+    public static bool Continues(CoordinatorState before, CoordinatorState next, TrialRecord trial)
+    {
+        if (trial.IsDeleted)
+        {
+            return false;
+        }
+
+        var isPruned = trial is { Halt: TrialHalt.Pause or TrialHalt.Stop, Checkpoints.Count: > 0 };
+        var hasLostPatience =
+            trial.Phase == TrialPhase.Succeeded && trial.Step < SweepPlan.GetLastStep(before.Spec!, trial);
+        return !isPruned && (!hasLostPatience || GoesBack(before, next, trial));
+    }
+
+    /// <summary>Returns true if a trial has trained steps that get other learning rates with the new length.</summary>
+    public static bool GoesBack(CoordinatorState before, CoordinatorState next, TrialRecord trial)
+    {
+        var old = SweepPlan.Resolve(before.Spec!, trial);
+        var longer = SweepPlan.Resolve(next.Spec!, next.Trials[trial.Index]);
+        return trial.Checkpoints is [.., var last] && last.Step > LearningRateSchedule.FindLastSharedStep(old, longer);
     }
 }

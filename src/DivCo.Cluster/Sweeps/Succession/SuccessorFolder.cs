@@ -28,8 +28,10 @@ internal sealed class SuccessorFolder(
     private readonly SweepFolder _snapshot = FolderReplacement.ChooseSnapshot(folder);
     private readonly SweepFolder _draft = FolderReplacement.CreateDraft(folder);
 
-    /// <summary>True for a loop, whose validations can't be repeated.</summary>
-    private bool KeepsMetrics => !TrainingWay.Of(spec).MeasuresCheckpoints;
+    /// <summary>True for a loop, whose validations can't be repeated, and for trials that only get more steps.</summary>
+    private bool KeepsMetrics { get; } =
+        !TrainingWay.Of(spec).MeasuresCheckpoints
+        || (call is not { HasChanged: true } && LongerTraining.KeepsResults(old, spec));
 
     private bool HasChanged => call is { HasChanged: true };
 
@@ -61,6 +63,11 @@ internal sealed class SuccessorFolder(
     {
         _draft.WriteSpec(spec);
         call?.Write(_draft, claim: null);
+        if (!HasChanged && DatasetFields.PathsIn(old.Spec!).SequenceEqual(DatasetFields.PathsIn(spec)))
+        {
+            new DatasetRecord(folder, dataRoot: null).CopyTo(_draft);
+        }
+
         var sources = Directory.Exists(folder.Sources) ? Directory.GetDirectories(folder.Sources) : [];
         foreach (var source in sources.Where(path => SweepFolder.IsResult(Path.GetRelativePath(folder.Root, path))))
         {
@@ -162,7 +169,22 @@ internal sealed class SuccessorFolder(
         var linked = own.LinkFrom(theirs, checkpoint with { Manifest = manifest }, facts);
         if (KeepsMetrics && checkpoint.Samples is { } validation)
         {
-            linked = CheckpointFolder.AddSampleMetrics(linked, validation.Metrics);
+            linked = CheckpointFolder.AddSampleMetrics(
+                linked,
+                validation.Metrics,
+                validation.TestSha256,
+                badRows: validation.BadRows
+            );
+        }
+
+        if (KeepsMetrics && checkpoint.Evaluation is { } evaluation)
+        {
+            linked = CheckpointFolder.AddEvaluation(
+                linked,
+                evaluation.Metrics,
+                evaluation.LeftOut,
+                evaluation.TestSha256
+            );
         }
 
         return CheckpointEntry.From(linked) with

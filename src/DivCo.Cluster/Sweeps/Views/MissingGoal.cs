@@ -31,6 +31,28 @@ internal static class MissingGoal
         return $"hasn't reported the goal {goal}, {choice}{NearestKey.Suggest(goal, names)}";
     }
 
+    /// <summary>
+    /// Returns why a sweep must fail if its search or its patience would follow the training's loss, although its loop validates. Otherwise null.
+    /// Commands refuse such a sweep before they submit it, but other clients of the API don't run its code.
+    /// </summary>
+    public static string? ExplainDefault(CoordinatorState state)
+    {
+        if (
+            !state.HasUncheckedGoal
+            || !(TrialCount.IsSearch(state.Spec!) || state.Spec!.EarlyTerminate is { HasPatience: true })
+        )
+        {
+            return null;
+        }
+
+        return
+            state.Trials.Select(trial => trial.Report.ValidationMetrics).FirstOrDefault(names => names is [_, ..])
+                is { } validated
+            ? $"{SweepGoal.Field}: is missing, and divco can't know which result of the loop's validation should rank the trials; "
+                + $"submit the sweep with one of {CountText.List(validated, MostNames)} and its direction"
+            : null;
+    }
+
     /// <summary>Returns null unless a loop has ended with a checkpoint that lacks a goal, so that its value belongs to earlier weights.</summary>
     public static string? WarnOfEarlierValue(SweepSpec spec, TrialRecord trial)
     {

@@ -94,7 +94,7 @@ internal sealed class SweepReader(
 
     private CoordinatorState WithReports()
     {
-        var state = record.State;
+        var state = UnreportedWork.AddTo(record.State, record.Unreported);
         return SweepPlan.ApplyReports(
             state,
             state

@@ -8,9 +8,18 @@ using Google.Protobuf.WellKnownTypes;
 
 namespace DivCo.Cluster.Sweeps;
 
-/// <summary>Conversions from the coordinator's record to messages of the public API.</summary>
-internal sealed class SweepView(string id, LiveTrials live, ServerOptions options)
+/// <summary>
+/// Conversions from the coordinator's record to messages of the public API. With or without a server, all interfaces get their ranking
+/// and each trial's result from here.
+/// </summary>
+internal sealed class SweepView(SweepFolder folder, LiveTrials live, bool isSimulated)
 {
+    private readonly string _id = folder.Id;
+    private readonly TrialPictures _pictures = new(folder);
+
+    public SweepView(string id, LiveTrials live, ServerOptions options)
+        : this(options.GetSweepFolder(id), live, options.Simulation is not null) { }
+
     /// <summary>Describes the sweep: the number of trials in each state, the best trial, and the trials in <paramref name="shown"/>.</summary>
     public Sweep Create(CoordinatorState state, IEnumerable<TrialRecord> shown)
     {
@@ -19,13 +28,13 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         var status = new SweepStatus
         {
             State = ToApiState(state.Phase),
-            Reason = options.Simulation is null ? state.Reason : $"{Simulation.Name}: {state.Reason}",
+            Reason = isSimulated ? $"{Simulation.Name}: {state.Reason}" : state.Reason,
             Waiting = FindWait(state),
             Revision = (ulong)live.Revision,
             SubmittedAt = state.SubmittedAt.ToTimestamp(),
             FirstSubmittedAt = state.FirstSubmittedAt?.ToTimestamp(),
-            Best = winner is null ? "" : new TrialId(id, winner.Index).ToString(),
-            Results = options.GetSweepFolder(id).Root,
+            Best = winner is null ? "" : new TrialId(_id, winner.Index).ToString(),
+            Results = folder.Root,
             ChecksKeptTrials = state.ChecksKeptTrials,
             MetricsVersion = state.MetricsVersion,
             Counts = new TrialCounts
@@ -67,7 +76,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             status.Front.Add(
                 new FrontMember
                 {
-                    TrialId = new TrialId(id, trial.Index).ToString(),
+                    TrialId = new TrialId(_id, trial.Index).ToString(),
                     Values = { values.ToDictionary() },
                     Reason = reason,
                 }
@@ -87,7 +96,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
 
         return new Sweep
         {
-            Id = id,
+            Id = _id,
             Spec = state.Spec,
             Status = status,
         };
@@ -108,7 +117,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
 
     public Checkpoint CreateCheckpoint(CoordinatorState state, TrialRecord trial, CheckpointEntry entry)
     {
-        var checkpoint = new TrialFiles(new TrialId(id, trial.Index), GetFolders(trial.Index)).Describe(entry);
+        var checkpoint = new TrialFiles(new TrialId(_id, trial.Index), folder.GetTrial(trial.Index)).Describe(entry);
         checkpoint.HasEarlierMetrics = CheckpointLedger.CountLaterChanges(state.Spec!, trial.Changes, entry.Step) > 0;
         checkpoint.IsBest = entry.Step == TrialResult.FindBestStep(state, trial);
         return checkpoint;
@@ -141,7 +150,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         var current = trial.Report.Run == trial.Run ? trial.Report : TrialReport.None;
         var view = new Trial
         {
-            Id = new TrialId(id, trial.Index).ToString(),
+            Id = new TrialId(_id, trial.Index).ToString(),
             State = trial.State,
             Reason = string.Join("; ", ListUnusualReasons(trial).Prepend(trial.Reason)),
             Start = current.Start ?? "",
@@ -213,12 +222,29 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             view.BestCheckpoint = earlier is null ? null : CreateCheckpoint(state, trial, earlier);
         }
 
+        if (TrialResult.FindPrunedStep(state, trial) is { } prunedStep)
+        {
+            view.PrunedStep = prunedStep;
+        }
+
+        if (trial.NotFiniteAt is { } notFinite)
+        {
+            view.NotFiniteStep = notFinite;
+        }
+
+        if (TrialResult.Find(state, trial) is { } result)
+        {
+            view.ResultStep = result.Step;
+            view.ResultMetrics.Add(TrialResult.ListMetrics(state, trial, result));
+        }
+
         if (
-            trial.Checkpoints.LastOrDefault(entry => entry is { HasMetrics: true, IsUnmeasured: false }) is
-            { EarlierPicture: not 0 } measured
+            trial.Checkpoints.LastOrDefault(entry => entry is { HasMetrics: true, IsUnmeasured: false }) is { } measured
         )
         {
-            view.Sample = GetFolders(trial.Index).GetPicture(measured.EarlierPicture ?? measured.Step);
+            var revision = live.RevisionOf(trial.Index);
+            view.Sample = _pictures.FindLast(trial.Index, revision, measured.Step);
+            view.ResultSample = view.HasResultStep ? _pictures.FindLast(trial.Index, revision, view.ResultStep) : "";
         }
 
         return view;
@@ -273,7 +299,7 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
         var skips = (long)trial.Report.Metrics.GetValueOrDefault(MetricNames.SkippedUpdates);
         if (skips > 0 && trial.Phase.HasEnded() && !trial.HasDiverged)
         {
-            yield return $"has skipped {CountText.Format(skips, "optimizer step")} because of a NaN or an infinity; 'divco why {new TrialId(id, trial.Index)}' names the examples";
+            yield return $"has skipped {CountText.Format(skips, "optimizer step")} because of a NaN or an infinity; 'divco why {new TrialId(_id, trial.Index)}' names the examples";
         }
     }
 
@@ -286,8 +312,6 @@ internal sealed class SweepView(string id, LiveTrials live, ServerOptions option
             ? reasons.FirstOrDefault(reason => reason != "", "")
             : "";
     }
-
-    private TrialFolders GetFolders(int trial) => options.GetTrialFolders(new TrialId(id, trial));
 
     /// <summary>Lists a collapse, advice, and metrics that couldn't be computed.</summary>
     private static List<string> ListUnusualReasons(TrialRecord trial)

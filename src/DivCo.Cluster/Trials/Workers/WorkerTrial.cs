@@ -249,7 +249,7 @@ internal abstract class WorkerTrial(
         var step = outcome.Step;
         var end = outcome.EarlyEnd ?? $"finished {CountText.Format(step, "step")}";
         return outcome.Stopped
-            ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped as requested, after step {step}")
+            ? new DeviceExit(QuorumExit.Stopped, GetLastCommit(), $"stopped after step {step}")
             : new DeviceExit(QuorumExit.Completed, GetLastCommit(), end);
     }
 }

@@ -15,19 +15,20 @@ public abstract record FieldRule
     public sealed record Range(double Min, double Max, bool AboveMin = false, bool BelowMax = false) : FieldRule
     {
         public override string Allowed =>
-            $"{(AboveMin ? "above" : "at least")} {Min:0.######} and {(BelowMax ? "below" : "at most")} {Show(Max)}";
+            $"{(AboveMin ? "above" : "at least")} {Show(Min)} and {(BelowMax ? "below" : "at most")} {Show(Max)}";
 
         public override bool Allows(Value value) =>
             value.KindCase == Value.KindOneofCase.NumberValue
             && (AboveMin ? value.NumberValue > Min : value.NumberValue >= Min)
             && (BelowMax ? value.NumberValue < Max : value.NumberValue <= Max);
 
-        private static string Show(double max) =>
-            max switch
+        private static string Show(double limit) =>
+            limit switch
             {
                 ParameterPath.MaxExactInteger => "2^53",
                 ulong.MaxValue => "2^64 - 1",
-                _ => $"{max:0.######}",
+                > 0 and < 1e-6 => $"{limit:0.######e0}",
+                _ => $"{limit:0.######}",
             };
     }
 

@@ -19,10 +19,7 @@ public static class VarietyAdvice
     public static string? Find(Sweep sweep)
     {
         var best = sweep.Status.Trials.FirstOrDefault(trial => trial.Id == sweep.Status.Best);
-        var ratio = (best?.BestCheckpoint?.Metrics ?? best?.Metrics)?.GetValueOrDefault(
-            MetricNames.SpreadRatio,
-            double.NaN
-        );
+        var ratio = best?.ResultMetric(MetricNames.SpreadRatio);
         if (
             best is not { State: State.Succeeded or State.Stopped or State.CutShort, Step: >= LeastSteps }
             || !TrainingWay.Of(sweep.Spec).Defines(MetricNames.SpreadRatio)

@@ -211,6 +211,7 @@ class Sweep:
         epochs: int | None = None,
         hours: float | None = None,
         confirm: bool = False,
+        inexact: bool = False,
         wait: bool = True,
         trust_code: bool = False,
         callback: Callback | None = None,
@@ -222,7 +223,7 @@ class Sweep:
         self._keep_callback(callback)
         fields = {"steps": steps, "epochs": epochs, "limits.max_hours": hours}
         changes = [f"{field}={value}" for field, value in fields.items() if value is not None]
-        limits = to_options(trials=trials or None, set=changes, confirm=confirm)
+        limits = to_options(trials=trials or None, set=changes, confirm=confirm, inexact=inexact)
         if self._server is None:
             return self._train("extend", *limits, *to_options(trust_code=trust_code))
         self._call("extend", self.id, *limits)
@@ -268,7 +269,8 @@ class Trial:
     """A trial of a sweep. Its attributes are those of the moment when it was read.
 
     `value` is the goal's best measurement, and `best_step` its step. That step is None if the trial counts with its
-    end: it has no goal, several goals, or one that `train_step` returns. `metrics` and `weights_sha256` are the latest.
+    end: it has no goal, several goals, or one that `train_step` returns. `result_step` is the step of `value` in
+    either case, and `result_metrics` has the metrics of that step. `metrics` and `weights_sha256` are the latest.
 
     Methods with `at_step` use the checkpoint of `value` by default. Give "last", or any step that the trial has
     trained: this machine recomputes one without a checkpoint, as docs/failures.md explains. If that can't give the
@@ -292,6 +294,8 @@ class Trial:
         self.value: float | None = None if status.get("value") is None else float(status["value"])
         self.is_baseline: bool = status.get("is_baseline", False)
         self.best_step: int | None = status.get("best_step")
+        self.result_step: int | None = status.get("result_step")
+        self.result_metrics: dict[str, float] = read_metrics({"metrics": status.get("result_metrics", {})})
         self.parameters: dict[str, Any] = read_parameters(status)
         self._arguments = read_arguments(status)
         self.metrics: dict[str, float] = read_metrics(status)
@@ -329,9 +333,9 @@ class Trial:
         return pandas.DataFrame(skips, columns=["step", "update", "examples", "bad_examples", "explanation"])
 
     def picture(self) -> Picture:
-        """Returns the samples of `best_step`, or else the latest ones. A loop's come from its `validate`."""
+        """Returns the samples of `result_step`, or else the latest ones. A loop's come from its `validate`."""
         trial = self._sweep._call("get", self.id)
-        return Picture(_fetch_picture(trial, self._sweep._server, trial.get("best_step")))
+        return Picture(_fetch_picture(trial, self._sweep._server, is_latest=not trial.get("result_sample")))
 
     @suggest(step="at_step")
     def generate(self, folder: AnyPath | None = None, *, at_step: int | str | None = None, **options: Any) -> Picture:
@@ -527,14 +531,12 @@ def follow(
     return answer.result
 
 
-def _fetch_picture(trial: Json, server: str | None, best_step: int | None = None) -> bytes:
+def _fetch_picture(trial: Json, server: str | None, is_latest: bool = True) -> bytes:
     if not trial["sample"]:
         raise LookupError(f"{trial['id']} has no picture yet; a loop only gets one if its validate returns images")
     if server is None:
-        latest = pathlib.Path(trial["sample"])
-        best = latest.with_name(f"step-{best_step:06}.png") if best_step else latest
-        return (best if best.exists() else latest).read_bytes()
-    address = trial["id"] if best_step else f"{trial['id']}@last"
+        return pathlib.Path(trial["sample" if is_latest else "result_sample"]).read_bytes()
+    address = f"{trial['id']}@last" if is_latest else trial["id"]
     with tempfile.TemporaryDirectory() as folder:
         return pathlib.Path(
             call("download", address, *to_options(picture=True, to=folder, server=server))["path"]

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using DivCo.Api.V1;
+using DivCo.Cluster.Results;
 using DivCo.Cluster.Trials;
 using DivCo.Engine.Checkpoints;
 using DivCo.Formats;
@@ -9,11 +10,11 @@ using DivCo.Workers;
 using Google.Protobuf;
 using Grpc.Core;
 
-namespace DivCo.Cluster.Results;
+namespace DivCo.Cluster.Sweeps;
 
 /// <summary>
-/// Answers the API's read calls from a results folder, without a server. It reads the last <c>sweep.json</c> that a server wrote, and the
-/// <see cref="TrialFiles"/> beside it. Calls that change something need a server.
+/// Answers the API's read calls from a results folder, without a server. It reads each <see cref="StoredSweep"/>, and the
+/// <see cref="TrialFiles"/> in its folder. Calls that change something need a server.
 /// </summary>
 public sealed class ResultsReader(string folder) : CallInvoker
 {
@@ -23,8 +24,8 @@ public sealed class ResultsReader(string folder) : CallInvoker
 
     private readonly ResultsLayout _layout = new(folder);
 
-    /// <summary>Cache of sweeps by id, with the modification time of their files. An open browser page requests the sweeps every second.</summary>
-    private readonly ConcurrentDictionary<string, (DateTime Written, Sweep Sweep)> _read = [];
+    /// <summary>Cache of sweeps by id, with the versions of their files. An open browser page requests the sweeps every second.</summary>
+    private readonly ConcurrentDictionary<string, (object Version, Sweep Sweep)> _read = [];
 
     private readonly ConcurrentDictionary<string, Heartbeat> _heartbeats = [];
 
@@ -151,11 +152,16 @@ public sealed class ResultsReader(string folder) : CallInvoker
     /// <summary>Returns the checkpoints that a trial has on disk, oldest first. sweep.json needn't list the trial yet.</summary>
     internal IReadOnlyList<Checkpoint> ListCheckpoints(Trial trial) => ListCheckpoints(trial, FindCheckpoints(trial));
 
-    /// <summary>Returns a trial as sweep.json has it. The object is cached, so don't change it.</summary>
+    /// <summary>Returns a trial of the sweep as it was last read. The object is cached, so don't change it.</summary>
     /// <exception cref="RpcException">There is no such trial.</exception>
     internal Trial Find(string id) =>
-        Read(TrialId.TryParse(id, out var trial) ? trial.Sweep : id).Status.Trials.FirstOrDefault(one => one.Id == id)
-        ?? throw NotFound($"trial {id}");
+        Recall(GetSweepId(id)).Status.Trials.FirstOrDefault(one => one.Id == id) ?? FindNow(id);
+
+    private static string GetSweepId(string trialId) =>
+        TrialId.TryParse(trialId, out var trial) ? trial.Sweep : trialId;
+
+    private Trial FindNow(string id) =>
+        Read(GetSweepId(id)).Status.Trials.FirstOrDefault(one => one.Id == id) ?? throw NotFound($"trial {id}");
 
     private async Task<bool> IsTraining(Sweep sweep)
     {
@@ -201,7 +207,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
 
     private async Task<Trial> ShowTrial(string id)
     {
-        var trial = Find(id);
+        var trial = FindNow(id);
         if (InterruptedSweep.IsLive(trial))
         {
             var sweep = await Observe(TrialId.Parse(id).Sweep);
@@ -249,7 +255,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
             ListTrialsRequest trials => Page(await Observe(trials.SweepId), trials),
             ListCheckpointsRequest checkpoints => new ListCheckpointsResponse
             {
-                Checkpoints = { ListCheckpoints(Find(checkpoints.TrialId)) },
+                Checkpoints = { ListCheckpoints(FindNow(checkpoints.TrialId)) },
             },
             DownloadSampleRequest sample => GetFiles(sample.TrialId).ReadSample(sample),
             GetAccessRequest => new Access { Name = Environment.UserName, Role = "viewer" },
@@ -288,7 +294,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var sweep = written.Clone();
         if (TrialId.TryParse(sweep.Status.Best, out var best) && IsDeleted(best))
         {
-            // A deletion without a server doesn't change sweep.json.
+            // The sweep's decisions can't be read, and a deletion without a server doesn't change sweep.json.
             var next = sweep
                 .Status.Trials.Where(trial => trial.HasRank && !IsDeleted(TrialId.Parse(trial.Id)))
                 .MinBy(trial => trial.Rank);
@@ -319,6 +325,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
                 Checkpoint = null,
                 BestCheckpoint = null,
                 Sample = "",
+                ResultSample = "",
                 Reason = $"{written.Reason}; {e.Message}",
             };
         }
@@ -332,6 +339,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
             BestCheckpoint = listed.SkipLast(1).LastOrDefault(one => one.IsBest),
             Deleted = isDeleted,
             Sample = isDeleted ? "" : written.Sample,
+            ResultSample = isDeleted ? "" : written.ResultSample,
             Warning = isDeleted ? DeletedWarning : written.Warning,
             Step = Math.Max(written.Step, newest?.Step ?? 0),
             Reason = written.Reason.EndsWith(found.Warning, StringComparison.Ordinal)
@@ -350,7 +358,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         var onDisk = CheckpointEntry.ToHistory(found.Intact).Select(GetFiles(id).Describe).ToList();
         if (
             trial.Changes.Count > 0
-            && TrainingWay.Of(Read(id.Sweep).Spec).ListMetricBreaks(trial.Changes) is [.., var change]
+            && TrainingWay.Of(Recall(id.Sweep).Spec).ListMetricBreaks(trial.Changes) is [.., var change]
         )
         {
             onDisk.ForEach(checkpoint => checkpoint.HasEarlierMetrics = checkpoint.Step <= change.Step);
@@ -386,7 +394,7 @@ public sealed class ResultsReader(string folder) : CallInvoker
         }
     }
 
-    /// <summary>Returns the checkpoint of a trial's best step. After a kill, sweep.json may not know yet that a later one has replaced it.</summary>
+    /// <summary>Returns the checkpoint of a trial's best step. If the sweep still trains, a later one may just have replaced it.</summary>
     private Checkpoint? FindBest(Trial trial, List<Checkpoint> listed)
     {
         if (!trial.HasBestStep)
@@ -394,10 +402,13 @@ public sealed class ResultsReader(string folder) : CallInvoker
             return null;
         }
 
-        var goal = Read(TrialId.Parse(trial.Id).Sweep).Spec?.Goal.FirstOrDefault();
+        var goal = Recall(GetSweepId(trial.Id)).Spec.Goal.FirstOrDefault();
         return listed.Find(one => one.Step == trial.BestStep)
             ?? CheckpointAddress.FindBest(listed.Where(one => one.Step > trial.BestStep), goal);
     }
+
+    /// <summary>Returns a sweep as it was last read. Unlike <see cref="Read"/>, it doesn't look at the folders of all trials again.</summary>
+    private Sweep Recall(string id) => _read.TryGetValue(id, out var known) ? known.Sweep : Read(id);
 
     private bool IsDeleted(TrialId id) => _layout.GetSweep(id.Sweep).IsDeleted(id.Index);
 
@@ -415,11 +426,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
         );
     }
 
-    /// <summary>Returns the content of sweep.json. The object is cached, so don't change it.</summary>
+    /// <summary>Returns a sweep with all its trials. The object is cached, so don't change it.</summary>
     private Sweep Read(string id)
     {
-        var file = new FileInfo(_layout.GetSweep(id).Summary);
-        if (!SweepId.IsValid(id) || !file.Exists)
+        if (!SweepId.IsValid(id) || !File.Exists(_layout.GetSweep(id).Summary))
         {
             var others = Ids(folder)
                 .OrderByDescending(other => other.StartsWith(id, StringComparison.Ordinal))
@@ -430,9 +440,10 @@ public sealed class ResultsReader(string folder) : CallInvoker
 
         try
         {
-            if (!_read.TryGetValue(id, out var known) || known.Written != file.LastWriteTimeUtc)
+            var version = StoredSweep.ReadVersion(_layout.GetSweep(id));
+            if (!_read.TryGetValue(id, out var known) || !version.Equals(known.Version))
             {
-                _read[id] = known = (file.LastWriteTimeUtc, Relocate(SweepFiles.Read(_layout.GetSweep(id)), id));
+                _read[id] = known = (version, Relocate(StoredSweep.Read(_layout.GetSweep(id)), id));
             }
 
             return known.Sweep;
@@ -458,10 +469,13 @@ public sealed class ResultsReader(string folder) : CallInvoker
         {
             trial.Id = Rename(trial.Id);
             var samples = GetFolders(TrialId.Parse(trial.Id)).Samples;
-            trial.Sample = trial.Sample == "" ? "" : Path.Combine(samples, Path.GetFileName(trial.Sample));
+            trial.Sample = Move(trial.Sample, samples);
+            trial.ResultSample = Move(trial.ResultSample, samples);
         }
 
         return sweep;
+
+        static string Move(string file, string to) => file == "" ? "" : Path.Combine(to, Path.GetFileName(file));
 
         string Rename(string trial) => TrialId.TryParse(trial, out var old) ? $"{new TrialId(id, old.Index)}" : trial;
     }
