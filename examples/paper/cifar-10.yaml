@@ -16,7 +16,7 @@ spec:
     model: {image_size: 32, width: 128, latent_dim: 100, feature_dim: 128, norm: batch}
     batch_size: 32
     steps: 312400                     # 200 epochs
-    shards: {data: 1}                 # batch norm sees the whole batch
+    shards: {data: 1}                 # batch norm sees the whole batch; to share it among workers, add negatives: 2 or 5
     checkpoint: {every: 15620}
     evaluation: {every: 62480, samples: 10000}
     adversarial: bce

@@ -45,9 +45,12 @@ internal sealed class PlainLoop : IDisposable
     {
         using var scope = NewDisposeScope();
         var latents = _contrastive.Augment(randn(_config.BatchSize, _config.Model.LatentDim));
-        var conditions = cat([.. Enumerable.Repeat(_conditions, _config.Negatives + 2)]);
-        var images = _generator.call(latents, conditions);
-        var fakes = images.narrow(0, 0, _config.BatchSize);
+
+        // The DCGAN has batch norm, so each batch needs its own call.
+        var calls = _config.Paired is null ? _config.Negatives + 2 : 1;
+        var conditions = cat([.. Enumerable.Repeat(_conditions, (_config.Negatives + 2) / calls)]);
+        var images = Array.ConvertAll(latents.chunk(calls), batch => _generator.call(batch, conditions));
+        var fakes = images[0].narrow(0, 0, _config.BatchSize);
 
         SetDiscriminatorTrained(true);
         var realLoss = softplus(-_discriminator.call(_reals, _conditions).Logits).mean();
@@ -55,8 +58,10 @@ internal sealed class PlainLoop : IDisposable
         Update(_discriminatorAdam, realLoss + fakeLoss);
 
         SetDiscriminatorTrained(false);
-        var (logits, features) = _discriminator.call(images, conditions);
-        var loss = softplus(-logits.narrow(0, 0, _config.BatchSize)).mean() + _contrastive.Compare(features).mean();
+        var judged = Array.ConvertAll(images, batch => _discriminator.call(batch, conditions));
+        var features = cat(Array.ConvertAll(judged, batch => batch.Features));
+        var loss =
+            softplus(-judged[0].Logits.narrow(0, 0, _config.BatchSize)).mean() + _contrastive.Compare(features).mean();
         Update(_generatorAdam, _config.Paired is { } pairs ? loss + (pairs.LambdaL1 * l1_loss(fakes, _reals)) : loss);
     }
 

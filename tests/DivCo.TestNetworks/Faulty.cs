@@ -5,7 +5,7 @@ public enum Fault
     Nothing,
     ThrowsInConstructor,
     ThrowsInForward,
-    ThrowsForLargeBatches,
+    ThrowsInSecondStep,
     WrongShape,
     Sigmoid,
     Detached,
@@ -41,6 +41,11 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
             listed.Add(Linear(latentDim, latentDim));
         }
 
+        if (fault == Fault.ThrowsInSecondStep)
+        {
+            register_buffer("steps", zeros(1));
+        }
+
         if (fault == Fault.SystemRandom)
         {
             init.constant_(layer.bias!, Random.Shared.NextDouble());
@@ -70,7 +75,8 @@ public sealed class Faulty : Module<Tensor, Tensor, Tensor>
         return fault switch
         {
             Fault.ThrowsInForward => x.view(7, 7),
-            Fault.ThrowsForLargeBatches when z.shape[0] > 2 => throw new InvalidOperationException("too many rows"),
+            Fault.ThrowsInSecondStep when training && get_buffer("steps")!.add_(1).item<float>() > 1 =>
+                throw new InvalidOperationException("too many steps"),
             Fault.WrongShape => x.flatten(1),
             Fault.ReturnsFloat64 => x.tanh().to(float64),
             Fault.Sigmoid => x.sigmoid(),

@@ -27,6 +27,12 @@ internal static class ExactGradient
 
             if (outputs[shard].Rows is { } rows)
             {
+                if (outputs[shard].Parts is [_, ..] functions)
+                {
+                    var withGraphs = cat([.. functions.Select(compute => compute())]);
+                    rows = cat([rows.narrow(0, 0, rows.shape[0] - withGraphs.shape[0]), withGraphs]);
+                }
+
                 var slice = shards.Where(other => task.Grid.SliceOf(other) == task.Grid.SliceOf(shard)).ToArray();
                 Assert.Equal(rows.NumberOfElements, update.RowsLength(shard));
                 var whole = LossGradient

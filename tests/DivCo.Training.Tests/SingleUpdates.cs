@@ -1,3 +1,5 @@
+using DivCo.Collectives;
+using DivCo.Collectives.Exchange;
 using DivCo.Tasks.Gan;
 using DivCo.Tasks.Torch;
 
@@ -6,6 +8,13 @@ namespace DivCo.Training.Tests;
 /// <summary>Shortcuts for tests that run updates one by one, without a training loop.</summary>
 internal static class SingleUpdates
 {
+    /// <summary>Returns the communicator of a single rank, which opens no connection.</summary>
+    public static Communicator JoinAlone()
+    {
+        var quorum = new Quorum("alone", epoch: 1, ["alone"], [new Uri("http://localhost/")]);
+        return new ExchangeHub().Join(quorum, 0, ExchangeTimeouts.Default, CancellationToken.None);
+    }
+
     /// <param name="number">The number of the update in the trial.</param>
     public static UpdateSum Run(this UpdateRunner runner, GanUpdate update, long number) =>
         runner.Run(update, exchange => exchange(number));

@@ -208,6 +208,7 @@ OTHER_FIELDS = {
     "model.assembly": "is a hash",
     "model.generator": "is a class in that assembly",
     "model.discriminator": "is a class in that assembly",
+    "model.losses": "is a class in that assembly",
     "dataset.images": "chooses files of dataset.path",
     "dataset.input": "chooses files of dataset.path",
     "dataset.target": "chooses files of dataset.path",

@@ -24,4 +24,7 @@ public enum StreamPurpose : byte
     GeneratedVariation = 51,
     ModuleWeights = 60,
     ModuleNoise = 61,
+    WholeBatchNoise = 62,
+    LossNoise = 63,
+    DrawnNoise = 64,
 }

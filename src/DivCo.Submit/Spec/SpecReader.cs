@@ -189,6 +189,8 @@ internal sealed class SpecReader(List<Finding> findings)
                 "metrics" =>
                     "names with their modules, such as edges: metrics.py:Edges; the metrics that rank trials belong in goal",
                 "optimizers" => "networks with their settings, such as G: {lr: 0.001}",
+                "losses" =>
+                    "your loss terms with their settings, such as d_penalty: {weight: 10}; their class belongs in model.losses",
                 "arguments" => "names with their values, such as width: 64",
                 _ => "names with their numbers, such as adv: 0.1",
             };

@@ -120,9 +120,15 @@ public sealed class BuiltInReplica : Replica
         }
     }
 
-    /// <summary>Adds the current state to the <see cref="Replica.Proofs"/>, if it's due.</summary>
+    /// <summary>Audits the user's own networks, and adds the current state to the <see cref="Replica.Proofs"/>, if these are due.</summary>
+    /// <exception cref="TrainingConfigException">The audit has failed.</exception>
     public override void Prove(DueWork due, CancellationToken abort)
     {
+        if (due.Measurement && Config.Scheme == StepScheme.WholeBatches && StateDict is not null)
+        {
+            AuditModules();
+        }
+
         var first = StartFields.GetFirstStep(Config.Spec);
         var from = Step - TrainedProof.Steps;
         var isDue = from == first || (from > first && from % Config.CheckpointEvery == 0);
@@ -299,6 +305,14 @@ public sealed class BuiltInReplica : Replica
         read(copy?.Canonical ?? _state.Canonical);
         copy?.CopyTo(_state);
         _isFilled = true;
+    }
+
+    private void AuditModules()
+    {
+        using var threads = CpuThreads.Use(Config.Threads);
+        var audit = new StepAudit((Alternating.AlternatingTask)_state.Task);
+        Device.ComputeExactly(() => audit.Run(audit.FindFullStep(Step)));
+        _state.Task.Begin(Step);
     }
 
     private Finding Examine(SkippedUpdate skip, Deadline deadline) =>

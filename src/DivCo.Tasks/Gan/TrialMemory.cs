@@ -31,6 +31,9 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
         var model = config.Model;
         var averaged = config.GetOptimizer(TrainedNetworks.Generator).EmaDecay > 0 ? weights[0] : 0;
         var contrasts = config.Terms.Any(term => term.Name == Objectives.Contrastive.Name && term.Weight > 0);
+
+        // Whole batches may keep the graph of only one negative.
+        contrasts &= config.Scheme == StepScheme.Joined || config.ContrastEvery == 1;
         var secondCode = config.ExtraCode ? SecondCode.Judged : SecondCode.None;
         var grid = new ShardGrid(config.DataShards, config.NegativeShards);
         var images = new ShardLatents(config, grid, contrasts, secondCode).RowsAt(0, 0).Count;

@@ -96,9 +96,9 @@ public sealed class OwnNetworkTests
         var refusal = await Assert.ThrowsAnyAsync<RpcException>(() => Submit("ThrowsInForward"));
         Assert.Mentions(refusal.Status.Detail, "trial.model.generator: Faulty threw");
 
-        var failing = await Submit("ThrowsForLargeBatches");
+        var failing = await Submit("ThrowsInSecondStep");
         var failed = await scenario.Sweep(failing.Id).WaitForEnd(State.Failed);
-        Assert.Mentions(failed.Status.Trials[0].ToString(), "too many rows", "Faulty.forward", "Faulty.cs:line");
+        Assert.Mentions(failed.Status.Trials[0].ToString(), "too many steps", "Faulty.forward", "Faulty.cs:line");
         await scenario.Sweep((await Submit("Nothing")).Id).WaitForSuccess();
 
         Task<Sweep> Submit(string fault)

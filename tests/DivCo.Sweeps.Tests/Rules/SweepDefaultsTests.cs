@@ -43,6 +43,7 @@ public sealed class SweepDefaultsTests
                 "model.discriminator",
                 "model.generator",
                 "model.input_channels",
+                "model.losses",
                 "module",
                 "optimizer.decay_from",
                 "optimizer.final_factor",

@@ -446,14 +446,37 @@ public sealed class SweepSpecRulesTests
     }
 
     [Fact]
-    public void Batch_norm_over_shards_of_negatives_refuses_a_new_sweep_and_names_instance_norm()
+    public void Batch_norm_over_shards_of_negatives_refuses_a_new_sweep_that_asks_for_joined_calls()
     {
-        var spec = Specs.Of("""{"name": "n", "trial": {"shards": {"negatives": 2}}}""");
+        var spec = Specs.Of("""{"name": "n", "trial": {"shards": {"negatives": 2}, "scheme": "joined"}}""");
 
         Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
         var refusal = Assert.Single(SweepSpecRules.Refusals(ResolvedSpec.Of(spec)));
-        Assert.Equal("trial.model.norm", refusal.Field);
-        Assert.Contains("norm: instance", refusal.Description);
+        Assert.Equal("trial.scheme", refusal.Field);
+        Assert.Contains("whole_batches", refusal.Description);
+    }
+
+    [Theory]
+    [InlineData(""" "trial": {"shards": {"negatives": 2}}""", "whole_batches")]
+    [InlineData(""" "parameters": {"shards.negatives": {"values": [1, 2]}}""", "whole_batches")]
+    [InlineData(""" "trial": {"model": {"generator": "Mine"}}""", "whole_batches")]
+    [InlineData(""" "trial": {"model": {"generator": "Mine"}, "scheme": "joined"}""", "")]
+    [InlineData(""" "trial": {"shards": {"negatives": 2}, "model": {"norm": "instance"}}""", "")]
+    [InlineData(""" "trial": {}""", "")]
+    public void Only_a_new_sweep_that_needs_them_gets_whole_batches_and_an_extension_keeps_its_scheme(
+        string fields,
+        string scheme
+    )
+    {
+        var given = Specs.Of($$"""{"name": "n", {{fields}}}""");
+        var earlier = ResolvedSpec.Of(given).Complete;
+        var begun = ResolvedSpec.Of(OpenFields.FillNew(given, source: null));
+
+        Assert.Equal(scheme, begun.Complete.Trial.Scheme);
+        Assert.Empty(SweepSpecRules.Check(begun).Concat(SweepSpecRules.Refusals(begun)));
+        Assert.All([earlier, begun.Complete], stored =>
+            Assert.Equal(stored, ResolvedSpec.Of(StoredChoices.Keep(given, stored)).Complete)
+        );
     }
 
     [Theory]

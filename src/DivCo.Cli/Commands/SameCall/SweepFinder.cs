@@ -43,7 +43,7 @@ internal sealed class SweepFinder(
         var file = source.Resolve();
         var hasStart = file.Spec.Trial is { HasStartFrom: true };
         var mayBeValid = file.Errors.Count == 0 || (hasStart && ChosenId is not null);
-        if (!mayBeValid || !(hasStart || SplitFields.ApplyTo(file.Spec)))
+        if (!mayBeValid || !OpenFields.ApplyTo(file.Spec))
         {
             return source;
         }

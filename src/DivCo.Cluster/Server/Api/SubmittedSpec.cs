@@ -27,7 +27,7 @@ internal sealed class SubmittedSpec(SourceLookup sources, ServerOptions options)
 
     private async Task<SweepSpec> Choose(SweepSpec given, SweepFolder? folder)
     {
-        if (given.Trial is not { HasStartFrom: true } && !SplitFields.ApplyTo(given))
+        if (!OpenFields.ApplyTo(given))
         {
             return given;
         }

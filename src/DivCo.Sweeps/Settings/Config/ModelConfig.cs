@@ -70,6 +70,24 @@ public sealed record ModelConfig
     )]
     public string? Discriminator { get; init; }
 
+    /// <summary>The class with the user's own loss terms. Null if the trial has none.</summary>
+    [Setting(
+        OwnNetworkFields.Losses,
+        "Your own loss terms: a TorchSharp module in the assembly of your networks, with a method for each term. See docs/networks.md.",
+        RuleFrom = nameof(ClassRule),
+        DefaultText = "none",
+        When = nameof(FieldConditions.OwnNetwork)
+    )]
+    public string? Losses { get; init; }
+
+    [Setting(
+        "model.draw_mode",
+        "Mode of your generator for pictures, metrics and divco generate. With train, divco doesn't call eval(), and draws each image in a call of its own, as pix2pix does.",
+        WhenAbsent = "eval",
+        When = nameof(FieldConditions.OwnGenerator)
+    )]
+    public DrawMode DrawMode { get; init; }
+
     /// <summary>Null without own networks, and before their sweep is submitted.</summary>
     [Setting(
         OwnNetworkFields.Assembly,

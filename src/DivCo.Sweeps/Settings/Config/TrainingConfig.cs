@@ -122,6 +122,14 @@ public sealed record TrainingConfig
     public required int NegativeShards { get; init; } = 1;
 
     [Setting(
+        SchemeChoice.Path,
+        "With whole_batches, networks that mix their rows get a call for each batch of images. A new sweep gets that if it has your own networks, or batch norm and shards.negatives above 1.",
+        WhenAbsent = SchemeChoice.Joined,
+        When = nameof(FieldConditions.MayMixRows)
+    )]
+    public StepScheme Scheme { get; init; }
+
+    [Setting(
         "threads",
         "CPU threads of each worker, as in torch.set_num_threads. A worker takes that many cores of one server, and never a GPU. The weights depend on the number.",
         Min = 1,
@@ -287,6 +295,9 @@ public sealed record TrainingConfig
     /// <summary>The number of rows in one shard's batch.</summary>
     public int ShardRows => BatchSize / DataShards;
 
+    /// <summary>The <see cref="ShardRows"/> of the training, in a config <see cref="WithoutTraining"/>. Null in a config that trains.</summary>
+    public int? TrainedRows { get; private init; }
+
     internal static FieldRule TaskRule =>
         new FieldRule.Names(TaskKinds.ClassConditional, TaskKinds.Paired, TaskKinds.Unpaired)
         {
@@ -347,7 +358,14 @@ public sealed record TrainingConfig
     public OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);
 
     /// <summary>Returns the config for networks that only generate. They may have fewer images than a batch.</summary>
-    public TrainingConfig WithoutTraining() => this with { BatchSize = 1, DataShards = 1, NegativeShards = 1 };
+    public TrainingConfig WithoutTraining() =>
+        this with
+        {
+            BatchSize = 1,
+            DataShards = 1,
+            NegativeShards = 1,
+            TrainedRows = TrainedRows ?? ShardRows,
+        };
 }
 
 /// <summary>A term of the generator's loss.</summary>

@@ -25,14 +25,27 @@ public static class CheckedTrials
         PythonStepFields.Path,
     ];
 
+    /// <summary>The further fields that decide how the user's own networks are built and called.</summary>
+    private static readonly string[] _ofOwnNetworks =
+    [
+        "arguments.NAME",
+        "batch_size",
+        "diversity_loss",
+        "losses.NAME.weight",
+        "model.draw_mode",
+        "shards.data",
+        "shards.negatives",
+        OwnNetworkFields.Losses,
+        SchemeChoice.Path,
+        .. Objectives.All.Select(objective => objective.Weight),
+    ];
+
     /// <summary>Returns the trial with the first value of every searched field, and one for each other value of a field that decides shapes.</summary>
     public static IEnumerable<TrialSpec> Select(ResolvedSpec spec)
     {
         var sweep = spec.Complete;
         var first = sweep.Parameters.ToDictionary(drawn => drawn.Key, drawn => ListValues(drawn.Key, drawn.Value)[0]);
-        string[] deciding = OwnNetworkFields.AreSet(sweep)
-            ? [.. _deciding, "arguments.NAME", "shards.negatives"]
-            : _deciding;
+        string[] deciding = OwnNetworkFields.AreSet(sweep) ? [.. _deciding, .. _ofOwnNetworks] : _deciding;
         var others =
             from path in ParameterPath.In(sweep)
             where sweep.Parameters.ContainsKey(path) && deciding.Contains(ParameterPath.Declared(path))

@@ -25,20 +25,6 @@ internal static class CombinationRules
             .OfType<Violation>()
             .Concat(EvaluationRules.Check(spec, space));
 
-    /// <inheritdoc cref="SweepSpecRules.Refusals"/>
-    public static IEnumerable<Violation> Refuse(SweepSpec spec)
-    {
-        var space = new FieldValues(spec);
-        if (space.Corners.Any(trial => trial.Shards.Negatives > 1 && trial.Model.Norm == "batch"))
-        {
-            yield return new(
-                space.FieldOf("model.norm"),
-                "with shards.negatives above 1, norm: batch changes the loss, "
-                    + "because each shard computes its own batch statistics; use norm: instance"
-            );
-        }
-    }
-
     public static IEnumerable<Violation> Warn(SweepSpec spec)
     {
         var space = new FieldValues(spec);

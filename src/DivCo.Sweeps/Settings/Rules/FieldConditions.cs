@@ -29,6 +29,24 @@ internal static class FieldConditions
         "belongs to your own networks; remove it, or name one in model.generator or model.discriminator"
     );
 
+    public static readonly FieldCondition OwnGenerator = new(
+        "with model.generator",
+        trial => trial.Model is { HasGenerator: true },
+        "belongs to your own generator; remove it, or name one in model.generator"
+    );
+
+    public static readonly FieldCondition OwnLosses = new(
+        "with model.losses",
+        trial => trial.Model is { HasLosses: true },
+        "belongs to your own loss terms; remove it, or name their class in model.losses"
+    );
+
+    public static readonly FieldCondition MayMixRows = new(
+        "with your own networks, or with model.norm: batch",
+        trial => OwnNetworkFields.AreSet(trial) || trial.Model?.Norm == "batch",
+        "belongs to your own networks and to model.norm: batch; remove it"
+    );
+
     public static readonly FieldCondition OwnCode = new(
         "with your own loop or networks",
         trial => OwnStep.Holds(trial) || OwnNetworkFields.AreSet(trial),

@@ -21,7 +21,7 @@ public static class Inheritance
 
     /// <summary>The fields that are inherited besides those that the source has searched, or has inherited itself.</summary>
     public static IReadOnlyList<string> Fields { get; } =
-    [.. SplitFields.All, DatasetFields.Flip, "shards.data", "shards.negatives"];
+    [.. SplitFields.All, DatasetFields.Flip, SchemeChoice.Path, "shards.data", "shards.negatives"];
 
     internal static FieldRule NamesRule =>
         new FieldRule.Text(@"^[^\x00-\x1f]{1,4096}$", "left out: start_from sets it");
@@ -85,6 +85,7 @@ public static class Inheritance
             _ when SplitFields.All.Contains(path) && source.Dataset?.Name != KnownDataset.ImageFolder => null,
             SplitFields.Validation when source.Dataset.HoldOut => null, // hold_out has chosen the share
             SplitFields.Version => SplitFields.FirstVersion,
+            SchemeChoice.Path when !SchemeChoice.NeedsWholeBatches(source) => null, // it had no choice to make
             _ => field.HasMeaningIn(source) ? field.Default?.Implied : null,
         };
     }

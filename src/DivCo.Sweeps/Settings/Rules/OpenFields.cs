@@ -10,6 +10,11 @@ namespace DivCo.Sweeps.Settings;
 /// </summary>
 public static class OpenFields
 {
+    /// <summary>Returns false if a spec gets no values, so that nobody has to look for its sweep or its source.</summary>
+    /// <param name="given">A spec without its defaults. It needn't be valid.</param>
+    public static bool ApplyTo(SweepSpec given) =>
+        given.Trial is { HasStartFrom: true } || SplitFields.ApplyTo(given) || SchemeChoice.ApplyTo(given);
+
     /// <summary>Returns the values for a new sweep, by their paths below <c>trial</c>.</summary>
     /// <param name="given">A spec without its defaults. It needn't be valid.</param>
     /// <param name="source">Null without <c>start_from</c>.</param>
@@ -21,12 +26,17 @@ public static class OpenFields
     )
     {
         var values = SelectFitting(given, source is null ? [] : Inheritance.List(given, source), check);
+        if (values.ContainsKey(SchemeChoice.Path) && SchemeChoice.Refuse(ResolvedSpec.Of(With(given, values)).Complete).Any())
+        {
+            values.Remove(SchemeChoice.Path);
+        }
+
         if (values.Count > 0)
         {
             values[Inheritance.Path] = Inheritance.FormatNames(values.Keys);
         }
 
-        return values.Concat(ListNewDefaults(With(given, values))).ToDictionary();
+        return SelectFitting(given, values.Concat(ListNewDefaults(With(given, values))), check);
     }
 
     /// <summary>Returns the values for a spec that continues a stored sweep.</summary>
@@ -89,12 +99,19 @@ public static class OpenFields
     /// <summary>Lists the defaults that only a new sweep gets, because a stored one has trained without them.</summary>
     private static IEnumerable<KeyValuePair<string, object>> ListNewDefaults(SweepSpec given)
     {
-        KeyValuePair<string, object>[] ofFolders =
-        [
-            new(SplitFields.HoldOut, true),
-            new(SplitFields.Version, SplitFields.LatestVersion),
-        ];
-        return ofFolders.Where(field => SplitFields.ApplyTo(given) && IsOpen(given, field.Key));
+        Dictionary<string, object> defaults = [];
+        if (SplitFields.ApplyTo(given))
+        {
+            defaults[SplitFields.HoldOut] = true;
+            defaults[SplitFields.Version] = SplitFields.LatestVersion;
+        }
+
+        if (SchemeChoice.ApplyTo(given))
+        {
+            defaults[SchemeChoice.Path] = SchemeChoice.WholeBatches;
+        }
+
+        return defaults.Where(field => IsOpen(given, field.Key));
     }
 
     /// <summary>Lists the fields for which divco may have given a stored sweep another value than the default.</summary>
@@ -106,7 +123,7 @@ public static class OpenFields
             : [];
         return Inheritance
             .ListNames(stored)
-            .Union([Inheritance.Path, SplitFields.HoldOut, SplitFields.Version, .. earlier]);
+            .Union([Inheritance.Path, SplitFields.HoldOut, SplitFields.Version, SchemeChoice.Path, .. earlier]);
     }
 
     /// <summary>Leaves out the values that don't apply, such as <c>tau</c> without the contrastive loss.</summary>

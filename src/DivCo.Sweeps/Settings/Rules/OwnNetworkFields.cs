@@ -10,16 +10,18 @@ public static class OwnNetworkFields
 
     public const string Discriminator = "model.discriminator";
 
+    public const string Losses = "model.losses";
+
     public const string Assembly = "model.assembly";
 
     public static bool AreSet(TrialSpec trial) => trial.Model is { HasGenerator: true } or { HasDiscriminator: true };
 
-    public static bool AreSet(SweepSpec spec) => ListClasses(spec).Count > 0;
+    public static bool AreSet(SweepSpec spec) => ListClasses(spec).Exists(one => one.Path != Losses);
 
     /// <summary>Returns every class that a spec names, as a fixed or a searched value, with the path of its field.</summary>
     public static List<(string Path, string Name)> ListClasses(SweepSpec spec) =>
         [
-            .. from path in (string[])[Generator, Discriminator]
+            .. from path in (string[])[Generator, Discriminator, Losses]
             from name in new FieldValues(spec).Texts(path)
             select (path, name),
         ];

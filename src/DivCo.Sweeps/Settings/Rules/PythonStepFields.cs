@@ -23,7 +23,7 @@ public static class PythonStepFields
     internal const string AccumulationAdvice = "with all but the last backward() inside divco.no_sync()";
 
     /// <summary>The groups in which the user chooses the names.</summary>
-    private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group];
+    private static readonly string[] _namedGroups = [OptimizerFields.Named, ArgumentValue.Group, LossSettings.Group];
 
     private static readonly string[] _groups = ["checkpoint", EpochFields.LoaderGroup, ArgumentValue.Group];
 

@@ -318,7 +318,9 @@ public static class SweepFields
         var plain = Simplify(name);
 
         // The optimizers of single networks repeat names such as lr.
-        var candidates = All.Where(field => field.Path.Split('.') is not ["trial", "optimizers", _, ..]);
+        var candidates = All.Where(field =>
+            field.Path.Split('.') is not ["trial", "optimizers" or LossSettings.Group, _, ..]
+        );
         return All.FirstOrDefault(field => field.OtherNames.Contains(plain))
             ?? (
                 candidates.Where(field => field.Path.EndsWith($".{plain}", StringComparison.Ordinal)).ToList()

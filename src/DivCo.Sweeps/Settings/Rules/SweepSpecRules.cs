@@ -100,7 +100,7 @@ public static class SweepSpecRules
         select new Violation($"parameters.{Violation.Shorten(parameter.Key)}", error);
 
     /// <summary>Returns the errors that only keep a new sweep from starting, because stored ones may have these settings.</summary>
-    public static IReadOnlyList<Violation> Refusals(ResolvedSpec spec) => [.. CombinationRules.Refuse(spec.Complete)];
+    public static IReadOnlyList<Violation> Refusals(ResolvedSpec spec) => [.. SchemeChoice.Refuse(spec.Complete)];
 
     /// <summary>Returns warnings about settings that can run but are probably a mistake.</summary>
     public static IReadOnlyList<Violation> Warnings(ResolvedSpec spec)

@@ -54,7 +54,9 @@ internal sealed record ExportedModel(
         {
             Labels = InputImages.GetFormat(config, ofInputs: false).Labels,
             Input = hasInputs ? InputPreparation.For(config) : null,
-            Generator = model.Generator is { } name ? new(name, model.Assembly, ListArguments(config)) : null,
+            Generator = model.Generator is { } name
+                ? new(name, model.Assembly, ListArguments(config), model.DrawMode.ToString().ToLowerInvariant())
+                : null,
         };
     }
 
@@ -68,7 +70,8 @@ internal sealed record ExportedModel(
 
 /// <summary>The class of a user's own generator.</summary>
 /// <param name="Arguments">The trial's arguments for the constructors of its networks.</param>
-internal sealed record ExportedClass(string Class, string? Assembly, JsonObject Arguments);
+/// <param name="DrawMode">eval: call <c>eval()</c> before drawing. train: don't, and draw each image in a call of its own.</param>
+internal sealed record ExportedClass(string Class, string? Assembly, JsonObject Arguments, string DrawMode);
 
 /// <summary>The steps by which <c>divco generate</c> turns a file into the generator's input.</summary>
 /// <param name="Crop">center: take the largest middle part with the proportions of the size. none: take the whole image.</param>

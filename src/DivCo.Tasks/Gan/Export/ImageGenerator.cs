@@ -9,11 +9,11 @@ using static TorchSharp.torch;
 namespace DivCo.Tasks.Gan;
 
 /// <summary>
-/// Generates images with a trained model in evaluation mode. The same condition, seed and index give the same image, regardless of how many images
+/// Generates images with a trained model. The same condition, seed and index give the same image, regardless of how many images
 /// are requested.
 /// </summary>
 /// <remarks>Several threads can generate images at the same time.</remarks>
-/// <param name="seed">Seed of the latents. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
+/// <param name="seed">Seed of the latents and the noise. With the trial's own seed, the first sixteen random latents are those of its sample pictures.</param>
 public sealed class ImageGenerator(TrainedModel model, ulong seed)
 {
     private readonly Lazy<(int Least, int Multiple)> _inputSides = new(() =>
@@ -45,7 +45,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// Number of images in each call of the network. It's fixed, because another number would change the last bits of the result. An input often
     /// needs only one result, and can be large.
     /// </summary>
-    public int Rows => ConditionNames is null ? 1 : FixedSamples.PerCondition;
+    public int Rows => ConditionNames is null || model.Task.DrawsAlone ? 1 : FixedSamples.PerCondition;
 
     /// <summary>Estimates the memory that generating one image needs, per pixel. A call keeps all its feature maps until it ends.</summary>
     public static long EstimateBytesPerPixel(TrainingConfig config)
@@ -95,20 +95,21 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     /// <param name="latents">[count, latent dim].</param>
     /// <returns>[count, C, H, W] in [-1, 1].</returns>
     public float[] Generate(int condition, int count, ReadOnlySpan<float> latents) =>
-        GenerateAtOnce(condition, count, latents, input: null);
+        GenerateAtOnce(condition, count, latents, input: null, number: 0);
 
     /// <inheritdoc cref="Generate(int, int, ReadOnlySpan{float})"/>
     /// <param name="input">An image of any size that replaces the condition's own, and whose size the results get.</param>
-    internal float[] Generate(int condition, int count, float[] latents, Pixels? input)
+    /// <param name="number">Index of the first image, among all images of the condition. It decides their noise.</param>
+    internal float[] Generate(int condition, int count, float[] latents, Pixels? input, int number = 0)
     {
         if (input is null)
         {
-            return Generate(condition, count, latents);
+            return GenerateAtOnce(condition, count, latents, input: null, number);
         }
 
         // The input is mirrored at its end up to the next size that the generator takes.
         var padded = input.Extend(new(Pad(input.Height), Pad(input.Width)));
-        var images = GenerateAtOnce(condition, count, latents, padded);
+        var images = GenerateAtOnce(condition, count, latents, padded, number);
         var cropped = new float[count * Channels * input.Size.Pixels];
         for (var line = 0; line < count * Channels * input.Height; line++)
         {
@@ -120,7 +121,7 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
     }
 
     /// <param name="input">Null for the condition's own. Otherwise it has a size that the generator takes.</param>
-    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, Pixels? input)
+    private float[] GenerateAtOnce(int condition, int count, ReadOnlySpan<float> latents, Pixels? input, int number)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThanOrEqual((uint)condition, (uint)Conditions, nameof(condition));
         var task = model.Task;
@@ -137,7 +138,13 @@ public sealed class ImageGenerator(TrainedModel model, ulong seed)
             call.Values.Clear();
             latents.Slice(first * LatentDim, taken * LatentDim).CopyTo(call.Values);
             var given = input is null ? null : Upload(input);
-            var generated = task.Device.Evaluate(() => task.Generate(task.State, condition, call.Tensor, given));
+            ulong[] noise =
+            [
+                .. Enumerable
+                    .Range(number + first, Rows)
+                    .Select(one => GanTask.DrawNoiseSeed(seed, isShown: true, condition, one)),
+            ];
+            var generated = task.Device.Evaluate(() => task.Generate(task.State, condition, call.Tensor, given, noise));
             ComputeDevice.Read(generated.narrow(0, 0, taken), images.AsSpan(first * length, taken * length));
         }
 

@@ -177,7 +177,8 @@ public sealed class ImageWriter(
             number,
             indices.Count,
             [.. indices.SelectMany(index => latents(number, index))],
-            input
+            input,
+            first
         );
         var length = images.Length / indices.Count;
         var size = input?.Size ?? generator.ImageSize;

@@ -32,9 +32,13 @@ internal static class ModelCard
     private static string UseTorchSharp(ExportedModel model, ExportedClass own)
     {
         var name = MarkdownText.Escape(own.Class);
+        var (rows, mode) =
+            own.DrawMode == "train"
+                ? (1, "generator.train(); // divco has measured it in training mode, with one image in each call")
+                : (4, "generator.eval();");
         var conditions = model.Classes is null
-            ? $"torch.zeros(4, {model.InputChannels}, {model.ImageSize[0]}, {model.ImageSize[1]}); // your inputs"
-            : $"torch.arange(4L) % {model.Classes}; // one label for each image";
+            ? $"torch.zeros({rows}, {model.InputChannels}, {model.ImageSize[0]}, {model.ImageSize[1]}); // your inputs"
+            : $"torch.arange({rows}L) % {model.Classes}; // one label for each image";
         return $"""
             ## TorchSharp
 
@@ -42,10 +46,10 @@ internal static class ModelCard
 
             ```csharp
             generator.load("generator.dat");
-            generator.eval();
+            {mode}
             using var _ = torch.no_grad();
             var conditions = {conditions}
-            var images = generator.call(torch.randn(4, {model.LatentDim}), conditions);
+            var images = generator.call(torch.randn({rows}, {model.LatentDim}), conditions);
             ```
 
             """;

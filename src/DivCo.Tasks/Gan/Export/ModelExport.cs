@@ -31,7 +31,7 @@ public static class ModelExport
         List<string> written = config.Model.Generator is null
             ? [.. PyTorchExport.Write(config, snapshot, folder, classNames)]
             : [.. WriteDescription(ExportedModel.Create(config, snapshot.Step, classNames?.Count, classNames), folder)];
-        foreach (var role in NetworkRole.All.Where(role => role.FindClass(config.Model) is not null))
+        foreach (var role in NetworkRole.Networks.Where(role => role.FindClass(config.Model) is not null))
         {
             var entries = (manifest.StateDict ?? []).Where(entry =>
                 entry.Name.StartsWith($"{role.Name}.", StringComparison.Ordinal)

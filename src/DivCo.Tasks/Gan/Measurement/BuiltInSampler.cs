@@ -48,7 +48,7 @@ public sealed class BuiltInSampler : Sampler
         RowTensor[] Compute(string name) =>
             name == Latents
                 ? Array.ConvertAll(latents, latent => new RowTensor(Latents, [latent.Length], latent))
-                : Generate(name, draws, latents);
+                : Generate(name, draws, latents, request);
     }
 
     private float[] DrawLatent(Draw draw, SampleRequest request)
@@ -67,7 +67,7 @@ public sealed class BuiltInSampler : Sampler
         return latent;
     }
 
-    private RowTensor[] Generate(string name, Draw[] draws, float[][] drawn)
+    private RowTensor[] Generate(string name, Draw[] draws, float[][] drawn, SampleRequest request)
     {
         using var scope = NewDisposeScope();
         var source = DataRow.FindCondition(name);
@@ -81,7 +81,10 @@ public sealed class BuiltInSampler : Sampler
                 _weights,
                 _task.Device.Upload(inputs),
                 latents.Tensor,
-                isFromB: source == DataRow.DomainB
+                isFromB: source == DataRow.DomainB,
+                Array.ConvertAll(draws, draw =>
+                    GanTask.DrawNoiseSeed(request.Seed, request.IsShown, draw.Condition, draw.Number)
+                )
             )
         );
         var values = ComputeDevice.Read<float>(images.contiguous());

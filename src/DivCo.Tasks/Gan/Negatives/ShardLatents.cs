@@ -10,7 +10,14 @@ namespace DivCo.Tasks.Gan;
 /// the query, and negatives, which are far from it. <see cref="LatentRows"/> defines the order of the latents.
 /// </summary>
 /// <param name="contrasts">True if the trial has the contrastive term, so that samples need positives and negatives.</param>
-internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool contrasts, SecondCode secondCode)
+/// <param name="inWholeSteps">True to contrast all samples of every n-th step, instead of every n-th sample of all steps.</param>
+internal sealed class ShardLatents(
+    TrainingConfig config,
+    ShardGrid grid,
+    bool contrasts,
+    SecondCode secondCode,
+    bool inWholeSteps = false
+)
 {
     private readonly LatentAugmentation _augmentation = new(config.Seed, config.Radius);
     private readonly PhiloxSequence _secondCodes = new(config.Seed, StreamPurpose.SecondCode);
@@ -93,6 +100,11 @@ internal sealed class ShardLatents(TrainingConfig config, ShardGrid grid, bool c
     /// </remarks>
     private int ContrastedAt(int step)
     {
+        if (contrasts && inWholeSteps)
+        {
+            return step % config.ContrastEvery == 0 ? Samples : 0;
+        }
+
         return contrasts ? (int)(MultiplesBefore(step + 1L) - MultiplesBefore(step)) : 0;
 
         long MultiplesBefore(long end) => ((end * Samples) + config.ContrastEvery - 1) / config.ContrastEvery;

@@ -1,3 +1,5 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
 using DivCo.Engine.Checkpoints;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
@@ -58,7 +60,22 @@ internal sealed class ModuleInstance : IDisposable
     public bool HasBatchNorm =>
         _module.modules().Any(layer => layer is TorchSharp.Modules.BatchNorm { training: true });
 
+    public nn.Module Module => _module;
+
     private NetworkClass Class => _recipe.Class;
+
+    /// <summary>The method <c>call</c> of a discriminator.</summary>
+    private MethodInfo TupleCall => field ??= NetworkRole.FindTupleModule(Class.Type)!.GetMethod("call")!;
+
+    /// <summary>Returns a copy of conditions in the form that the user's code gets: one-hot labels as numbers, and images as they are.</summary>
+    public static Tensor ConvertConditions(Tensor conditions) =>
+        conditions.dim() == 2 ? conditions.argmax(1) : conditions.contiguous().clone();
+
+    /// <summary>Describes the type and the shape of a result.</summary>
+    public static string Format(Tensor? tensor) =>
+        tensor is { IsInvalid: false }
+            ? $"{tensor.dtype} [{string.Join(", ", tensor.shape)}]"
+            : "a null or disposed tensor";
 
     /// <summary>Returns the entries that TorchSharp's <c>load</c> expects. A shared tensor has one for each of its owners.</summary>
     public List<StateDictEntry> DescribeStateDict()
@@ -73,8 +90,32 @@ internal sealed class ModuleInstance : IDisposable
         ];
     }
 
-    /// <summary>Switches to evaluation mode for good.</summary>
-    public void Evaluate() => _module.eval();
+    /// <summary>Switches to the trial's <see cref="DrawMode"/> for good.</summary>
+    public void PrepareDrawing()
+    {
+        if (_recipe.Config.Model.DrawMode == DrawMode.Eval)
+        {
+            _module.eval();
+        }
+    }
+
+    /// <summary>Loads the <c>state_dict()</c> of another object, as the user's program loads an export.</summary>
+    public void Load(ModuleInstance other)
+    {
+        var values = other._module.state_dict();
+        using var _ = no_grad();
+        foreach (var (name, tensor) in _module.state_dict())
+        {
+            if (values.GetValueOrDefault(name) is not { } value || !value.shape.SequenceEqual(tensor.shape))
+            {
+                throw Class.Refuse(
+                    $"has other tensors with another seed, such as {name}, so no export could be loaded; take its sizes from its arguments"
+                );
+            }
+
+            tensor.copy_(value);
+        }
+    }
 
     /// <summary>Lets some parameters use the memory of other tensors.</summary>
     public void Bind(IReadOnlyDictionary<string, Tensor> values)
@@ -98,7 +139,7 @@ internal sealed class ModuleInstance : IDisposable
     /// <summary>Calls the module, and checks the shapes of its results.</summary>
     /// <param name="values">The latents of a generator, or the images of a discriminator.</param>
     /// <param name="conditions">One for each row: one-hot labels, which the module gets as numbers, or images.</param>
-    /// <returns>A generator's images, or a discriminator's logits and features.</returns>
+    /// <returns>A generator's images, or a discriminator's logits, features and further results.</returns>
     /// <exception cref="TrainingConfigException">The module has thrown, or a result has another shape.</exception>
     public Tensor[] Call(Tensor values, Tensor conditions)
     {
@@ -106,7 +147,7 @@ internal sealed class ModuleInstance : IDisposable
 
         // The module may change its inputs in place, or dispose them.
         var first = values.contiguous().clone();
-        var second = _recipe.HasClasses ? conditions.argmax(1) : conditions.contiguous().clone();
+        var second = ConvertConditions(conditions);
         var results = Class.Run(
             _device,
             () => $"for {DescribeInputs(values, conditions)}",
@@ -114,7 +155,7 @@ internal sealed class ModuleInstance : IDisposable
                 _module switch
                 {
                     nn.Module<Tensor, Tensor, Tensor> generator => (Tensor?[])[generator.call(first, second)],
-                    _ => ToArray(((nn.Module<Tensor, Tensor, (Tensor, Tensor)>)_module).call(first, second)),
+                    _ => ToArray((ITuple)NetworkClass.Invoke(TupleCall, _module, [first, second])!),
                 }
         );
         return FindMisfit(results, conditions) is { } expected
@@ -123,7 +164,8 @@ internal sealed class ModuleInstance : IDisposable
             )
             : Array.ConvertAll(results, result => result!.contiguous().MoveToOuterDisposeScope());
 
-        static Tensor?[] ToArray((Tensor Logits, Tensor Features) pair) => [pair.Logits, pair.Features];
+        static Tensor?[] ToArray(ITuple tuple) =>
+            [.. Enumerable.Range(0, tuple.Length).Select(index => (Tensor?)tuple[index])];
     }
 
     public void Dispose()
@@ -139,11 +181,6 @@ internal sealed class ModuleInstance : IDisposable
     /// <summary>Returns a key that is the same for all objects of a tensor.</summary>
     private static (nint Address, long Length) Identify(Tensor tensor) =>
         (tensor.NumberOfElements > 0 ? LibTorch.Pointer(tensor) : tensor.Handle, tensor.NumberOfElements);
-
-    private static string Format(Tensor? tensor) =>
-        tensor is { IsInvalid: false }
-            ? $"{tensor.dtype} [{string.Join(", ", tensor.shape)}]"
-            : "a null or disposed tensor";
 
     private string Qualify(string name) => $"{Class.Role.Name}.{name}";
 
@@ -176,7 +213,7 @@ internal sealed class ModuleInstance : IDisposable
 
         // With one row, squeeze() leaves no dimension for it.
         var haveRows =
-            areNumbers && Array.TrueForAll(results, result => rows == 1 || result!.shape.FirstOrDefault() == rows);
-        return haveRows ? null : $"logits and features, both Float32 [{rows}, ...]";
+            areNumbers && Array.TrueForAll(results[..2], result => rows == 1 || result!.shape.FirstOrDefault() == rows);
+        return haveRows ? null : $"logits and features, both Float32 [{rows}, ...], and any further results in Float32";
     }
 }

@@ -15,7 +15,7 @@ internal sealed record ModuleOutline
 
     public required IReadOnlyList<StateDictEntry> StateDict { get; init; }
 
-    /// <summary>Shape of one row of the last result: a generator's image, or a discriminator's features.</summary>
+    /// <summary>Shape of one row of a generator's image, or a discriminator's features.</summary>
     public required long[] RowShape { get; init; }
 
     /// <inheritdoc cref="Alternating.INetwork.MixesRows"/>
@@ -23,4 +23,7 @@ internal sealed record ModuleOutline
 
     /// <summary>True if a call may draw random numbers, in training or in evaluation.</summary>
     public required bool HasNoise { get; init; }
+
+    /// <inheritdoc cref="GanTask.DrawsAlone"/>
+    public bool DrawsAlone { get; init; }
 }

@@ -41,10 +41,12 @@ public static class NetworkCheck
                 .ForEach(one => new ConstructorArguments(one, config, count).Create(device: null));
         }
 
+        RequireKnownTerms(spec, resolved);
+
         return resolved;
     }
 
-    /// <summary>Runs a <see cref="ModuleProbe"/> on the networks of the <see cref="CheckedTrials"/>. Does nothing if this process lacks their build.</summary>
+    /// <summary>Tries the networks of the <see cref="CheckedTrials"/>. Does nothing if this process lacks their build.</summary>
     /// <param name="spec">A result of <see cref="Resolve"/>.</param>
     /// <param name="locate">Returns a trial with the path at which its images are.</param>
     /// <exception cref="TrainingConfigException">A network can't be trained.</exception>
@@ -53,15 +55,56 @@ public static class NetworkCheck
     {
         foreach (var config in ListConfigs(spec).Where(config => NetworkFolder.FindLack(config.Model) is null))
         {
+            var condition = DatasetCatalog.GetConditionShape(locate(config), dataRoot);
+            if (config.Scheme == StepScheme.WholeBatches && OwnNetworkFields.AreSet(config.Spec))
+            {
+                FirstSteps.Try(config, condition);
+                continue;
+            }
+
             foreach (var network in NetworkClass.List(config.Model))
             {
-                ModuleProbe.Run(new(network, config, DatasetCatalog.GetConditionShape(locate(config), dataRoot)));
+                ModuleProbe.Run(new(network, config, condition));
             }
         }
     }
 
     private static IEnumerable<TrainingConfig> ListConfigs(ResolvedSpec spec) =>
         CheckedTrials.Select(spec).Select(trial => TrainingConfig.Parse(trial, path => path));
+
+    /// <summary>Refuses settings that none of the user's own loss terms would use.</summary>
+    /// <param name="asked">The spec before it has got its assembly.</param>
+    private static void RequireKnownTerms(ResolvedSpec asked, ResolvedSpec resolved)
+    {
+        var terms = ListConfigs(resolved).SelectMany(config => LossMethod.List(config.Model)).ToList();
+        var space = new FieldValues(resolved.Complete);
+        var paths = ParameterPath.In(resolved.Complete).Where(path => path.Split('.')[0] == LossSettings.Group);
+        foreach (var path in paths.Where(space.IsSet))
+        {
+            var term = terms.Find(one => one.Name == ParameterPath.NameIn(path))
+                ?? throw new TrainingConfigException(
+                    $"{space.FieldOf(path)}: your class has no such term; use one of {string.Join(", ", terms.Select(one => one.Name).Distinct())}."
+                );
+            if (term.IsAdversarial && path.EndsWith(".every", StringComparison.Ordinal))
+            {
+                throw new TrainingConfigException(
+                    $"{space.FieldOf(path)}: each update needs its adversarial loss; remove this field."
+                );
+            }
+        }
+
+        // A spec that has its assembly may be a stored one, which has all defaults.
+        var setsForm = new FieldValues(asked.Given).IsSet("adversarial") && !asked.Complete.Trial.Model.HasAssembly;
+        if (
+            setsForm
+            && ListConfigs(resolved).All(config => LossMethod.List(config.Model).Exists(term => term.IsAdversarial))
+        )
+        {
+            throw new TrainingConfigException(
+                $"{space.FieldOf("adversarial")}: isn't used, because your class in {OwnNetworkFields.Losses} replaces the adversarial loss; remove it."
+            );
+        }
+    }
 
     private static void RequireReached(SweepSpec spec, List<NetworkClass> classes)
     {

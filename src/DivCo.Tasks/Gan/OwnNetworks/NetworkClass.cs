@@ -10,12 +10,10 @@ namespace DivCo.Tasks.Gan;
 /// <summary>A user's module class that fits its role. Finding it runs none of the user's code, and needs no libtorch.</summary>
 internal sealed class NetworkClass
 {
-    private readonly string _name;
-
     /// <exception cref="TrainingConfigException">The class can't be loaded, or doesn't fit the role.</exception>
     public NetworkClass(NetworkAssembly assembly, NetworkRole role, string name)
     {
-        _name = name;
+        Name = name;
         Role = role;
         try
         {
@@ -29,7 +27,12 @@ internal sealed class NetworkClass
         }
     }
 
+    /// <summary>The name in the sweep file.</summary>
+    public string Name { get; }
+
     public NetworkRole Role { get; }
+
+    public Type Type => Constructor.DeclaringType!;
 
     /// <summary>The public constructor with the most parameters.</summary>
     public ConstructorInfo Constructor { get; }
@@ -48,6 +51,10 @@ internal sealed class NetworkClass
     public nn.Module Create(object?[] arguments) =>
         (nn.Module)Constructor.Invoke(BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null);
 
+    /// <summary>Calls a method of the user's. Its exceptions pass unchanged.</summary>
+    public static object? Invoke(MethodInfo method, nn.Module module, object[] arguments) =>
+        method.Invoke(module, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null);
+
     /// <summary>Runs the user's code. Its exception ends the trial, unless the device has caused it.</summary>
     /// <param name="describe">Returns what the code was doing, as in "in its constructor".</param>
     /// <exception cref="TrainingConfigException">The code has thrown. The message has its stack trace.</exception>
@@ -65,13 +72,13 @@ internal sealed class NetworkClass
                 .Split('\n')
                 .TakeWhile(frame => !frame.Contains($" {typeof(NetworkClass).Namespace}.", StringComparison.Ordinal));
             var headline =
-                $"trial.{Role.Path}: {_name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}";
+                $"trial.{Role.Path}: {Name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}";
             throw new TrainingConfigException(string.Join('\n', frames.Prepend(headline)));
         }
     }
 
     /// <param name="reason">Completes a sentence about the class.</param>
-    public TrainingConfigException Refuse(string reason) => new($"trial.{Role.Path}: {_name} {reason}.");
+    public TrainingConfigException Refuse(string reason) => new($"trial.{Role.Path}: {Name} {reason}.");
 
     private ConstructorInfo ChooseConstructor(List<Type> types)
     {
@@ -84,11 +91,9 @@ internal sealed class NetworkClass
             );
         }
 
-        if (!type.IsAssignableTo(Role.Base))
+        if (!Role.Fits(type))
         {
-            throw Refuse(
-                $"derives from {Format(type.BaseType ?? typeof(object))}; a {Role.Name} must be a {Role.Signature}"
-            );
+            throw Refuse($"derives from {Format(type.BaseType ?? typeof(object))}; {Role.Signature}");
         }
 
         return type.GetConstructors().Where(_ => !type.IsAbstract).MaxBy(one => one.GetParameters().Length)

@@ -41,12 +41,12 @@ public static class NetworkFolder
     /// <exception cref="TrainingConfigException">This process doesn't have it.</exception>
     internal static NetworkAssembly Open(ModelConfig model)
     {
-        (string Path, string? Name)[] classes =
-        [
-            (OwnNetworkFields.Generator, model.Generator),
-            (OwnNetworkFields.Discriminator, model.Discriminator),
-        ];
-        return Open(model.Assembly, [.. from one in classes where one.Name is not null select (one.Path, one.Name!)]);
+        var classes =
+            from role in NetworkRole.All
+            let name = role.FindClass(model)
+            where name is not null
+            select (role.Path, name);
+        return Open(model.Assembly, [.. classes]);
     }
 
     /// <summary>Returns the assembly that has some classes.</summary>

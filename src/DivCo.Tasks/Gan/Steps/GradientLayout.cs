@@ -49,7 +49,12 @@ internal sealed class GradientLayout
     /// a second time. The places of parameters that the pass doesn't use stay as they are.
     /// </summary>
     /// <param name="gradients">The gradient of the loss with respect to each output.</param>
-    public void AddGradient(Tensor sum, IList<Tensor> outputs, IList<Tensor> gradients)
+    public void AddGradient(Tensor sum, IList<Tensor> outputs, IList<Tensor> gradients) =>
+        AddGradients(sum, backward => backward(outputs, gradients));
+
+    /// <summary>Like <see cref="AddGradient"/>, but for several backward passes, whose gradients are added one after the other.</summary>
+    /// <param name="runPasses">Calls its argument with the outputs and their gradients of each pass.</param>
+    public void AddGradients(Tensor sum, Action<Action<IList<Tensor>, IList<Tensor>>> runPasses)
     {
         try
         {
@@ -61,8 +66,10 @@ internal sealed class GradientLayout
             }
 
             // Otherwise, all trials of a GPU would share one thread for their backward passes.
-            LibTorch.OnThisThread(() =>
-                autograd.backward(outputs, gradients, inputs: Array.ConvertAll(_leaves, each => each.Leaf))
+            var leaves = Array.ConvertAll(_leaves, each => each.Leaf);
+            runPasses(
+                (outputs, gradients) =>
+                    LibTorch.OnThisThread(() => autograd.backward(outputs, gradients, inputs: leaves))
             );
         }
         finally

@@ -28,13 +28,29 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayo
             gradients.Add(global.Gradient!);
         }
 
+        Tensor? ofRows = null;
         if (output.Rows is { } rows)
         {
-            outputs.Add(rows);
-            gradients.Add(slice!.Gradient!.narrow(0, RowsBefore(shard) / rows.Shape[1], rows.Shape[0]));
+            ofRows = slice!.Gradient!.narrow(0, RowsBefore(shard) / rows.Shape[1], rows.Shape[0]);
+            if (rows.requires_grad)
+            {
+                outputs.Add(rows);
+                gradients.Add(ofRows);
+            }
         }
 
-        if (outputs.Count > 0)
+        if (output.Parts.Count > 0)
+        {
+            // The sum may have other shards already, so this one must join it in a single addition.
+            var own = task.Device.Zeros([layout.GradientLength]);
+            layout.AddGradients(own, backward =>
+            {
+                RunPass(backward, outputs, gradients);
+                RunParts(backward, output.Parts, ofRows!);
+            });
+            sum.narrow(0, 0, layout.GradientLength).add_(own);
+        }
+        else if (outputs.Count > 0)
         {
             using var arithmetic = task.Device.Backward();
             layout.AddGradient(sum, outputs, gradients);
@@ -45,6 +61,38 @@ internal sealed class ShardBackward(GanTask task, GanUpdate update, GradientLayo
             output.NormStatistics,
             task.Grid.NegativeOf(shard) == 0 ? slice?.Terms[0].Value : null
         );
+    }
+
+    private void RunPass(Action<IList<Tensor>, IList<Tensor>> backward, List<Tensor> outputs, List<Tensor> gradients)
+    {
+        if (outputs.Count > 0)
+        {
+            using var arithmetic = task.Device.Backward();
+            backward(outputs, gradients);
+        }
+    }
+
+    /// <summary>Runs the backward passes of <see cref="ShardOutput.Parts"/>. Each frees its graph before the next part is computed.</summary>
+    /// <param name="gradient">The gradient with respect to all feature vectors of the shard.</param>
+    private void RunParts(
+        Action<IList<Tensor>, IList<Tensor>> backward,
+        IReadOnlyList<Func<Tensor>> parts,
+        Tensor gradient
+    )
+    {
+        foreach (var (index, compute) in parts.Index())
+        {
+            using var scope = NewDisposeScope();
+            var part = InTrialPrecision(compute).to(float32);
+            var first = gradient.Shape[0] - ((parts.Count - index) * part.Shape[0]);
+            RunPass(backward, [part], [gradient.narrow(0, first, part.Shape[0])]);
+        }
+
+        Tensor InTrialPrecision(Func<Tensor> compute)
+        {
+            using var arithmetic = task.Device.Forward();
+            return compute();
+        }
     }
 
     /// <summary>Returns the number of elements in the feature vectors of the slice's earlier shards.</summary>

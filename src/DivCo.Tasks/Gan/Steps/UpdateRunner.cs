@@ -68,7 +68,7 @@ internal sealed class UpdateRunner : IDisposable
         }
 
         var terms = global?.Terms ?? update.GlobalTerms(statistics);
-        var contributors = Enumerable.Range(0, _grid.Count).Count(shard => update.Includes(_grid, shard));
+        var contributors = Enumerable.Range(0, _grid.Count).Count(shard => update.ChangesBuffers(_grid, shard));
         var losses = new UpdateLosses(update.LossName, terms, update.Contrast, layout.Term(sum), update.ContrastShare);
         losses.Values.MoveToOuterDisposeScope();
         return new UpdateSum(

@@ -85,6 +85,9 @@ internal abstract class GanTask : IDisposable
 
     public int LatentDim => Config.Model.LatentDim;
 
+    /// <summary>True if each drawn image needs its own call, because the generator draws noise, or uses the statistics of its call.</summary>
+    public virtual bool DrawsAlone => false;
+
     /// <inheritdoc cref="CheckpointManifest.StateDict"/>
     public virtual IReadOnlyList<StateDictEntry>? StateDict => null;
 
@@ -172,6 +175,16 @@ internal abstract class GanTask : IDisposable
         }
     }
 
+    /// <summary>Returns the seed of the noise in a drawn image. It has the same address as the image's latent.</summary>
+    /// <param name="isShown">True for the images of <see cref="DrawFixedLatents"/>, and false for those of metrics.</param>
+    public static ulong DrawNoiseSeed(ulong seed, bool isShown, int condition, int number) =>
+        new PhiloxSequence(seed, StreamPurpose.DrawnNoise).Bits(
+            isShown ? 0u : 1u,
+            (uint)condition,
+            index: 0,
+            (uint)number
+        );
+
     public void Dispose()
     {
         Discard(_ => true);
@@ -240,13 +253,25 @@ internal abstract class GanTask : IDisposable
     /// </param>
     /// <param name="latents">[latents, latent dim], in host memory.</param>
     /// <param name="input">An image that replaces the condition's own, [1, input channels, H, W]. See <see cref="TaskCatalog.FindInputSides"/> for its size.</param>
+    /// <param name="noise">A result of <see cref="DrawNoiseSeed"/> for each latent. Only a task that <see cref="DrawsAlone"/> needs them.</param>
     /// <returns>[latents, C, H, W] in [-1, 1].</returns>
-    public Tensor Generate(IReadOnlyList<FlatTensors> state, int condition, Tensor latents, Tensor? input = null)
+    public Tensor Generate(
+        IReadOnlyList<FlatTensors> state,
+        int condition,
+        Tensor latents,
+        Tensor? input = null,
+        ulong[]? noise = null
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
         var given = input ?? UploadCondition(condition).unsqueeze(0);
         var rows = latents.Shape[0];
+        if (DrawsAlone)
+        {
+            return DrawEach(state, latents, LatentRows.Repeat(given, rows), noise!).MoveToOuterDisposeScope();
+        }
+
         var perCall = Config.Model.CountRowsPerCall((int)latents.Shape[0]);
         if (latents.Shape[1] == 0)
         {
@@ -263,11 +288,23 @@ internal abstract class GanTask : IDisposable
     /// <param name="inputs">[rows, .. shape of a condition].</param>
     /// <param name="latents">[rows, latent dim], in host memory.</param>
     /// <param name="isFromB">True if the inputs are images of domain B.</param>
+    /// <param name="noise">A result of <see cref="DrawNoiseSeed"/> for each row.</param>
     /// <returns>[rows, C, H, W] in [-1, 1].</returns>
-    public Tensor GenerateEach(IReadOnlyList<FlatTensors> state, Tensor inputs, Tensor latents, bool isFromB)
+    public Tensor GenerateEach(
+        IReadOnlyList<FlatTensors> state,
+        Tensor inputs,
+        Tensor latents,
+        bool isFromB,
+        ulong[] noise
+    )
     {
         using var _ = no_grad();
         using var scope = NewDisposeScope();
+        if (DrawsAlone)
+        {
+            return DrawEach(state, latents, inputs, noise).MoveToOuterDisposeScope();
+        }
+
         var perCall = Config.Model.CountRowsPerCall((int)inputs.Shape[0]);
         var condition = isFromB ? Conditions - 1 : 0;
         var parts = latents
@@ -299,6 +336,11 @@ internal abstract class GanTask : IDisposable
         Tensor input
     );
 
+    /// <summary>Calls the generator of a task that <see cref="DrawsAlone"/> for one image.</summary>
+    /// <param name="noise">The seed of its noise.</param>
+    protected virtual Tensor DrawAlone(IReadOnlyList<FlatTensors> state, Tensor latent, Tensor input, ulong noise) =>
+        throw new NotSupportedException();
+
     /// <summary>Returns the tensors of a layout, in <see cref="State"/> or a copy of it. Null if the layout is empty.</summary>
     protected static FlatTensors? Find(IReadOnlyList<FlatTensors> state, TensorLayout layout) =>
         state.SingleOrDefault(tensors => tensors.Layout == layout);
@@ -313,6 +355,11 @@ internal abstract class GanTask : IDisposable
         using var scope = NewDisposeScope();
         return CallGenerator(state, condition, latents, input).MoveToOuterDisposeScope();
     }
+
+    private Tensor DrawEach(IReadOnlyList<FlatTensors> state, Tensor latents, Tensor inputs, ulong[] noise) =>
+        cat([
+            .. noise.Select((seed, row) => DrawAlone(state, latents.narrow(0, row, 1), inputs.narrow(0, row, 1), seed)),
+        ]);
 
     private void Discard(Func<int?, bool> isOfShard)
     {

@@ -38,6 +38,9 @@ internal abstract class GanUpdate
     /// </summary>
     public bool Includes(ShardGrid grid, int shard) => grid.NegativeOf(shard) == 0 || RowsLength(shard) > 0;
 
+    /// <summary>Returns true if the shard has <see cref="ShardOutput.NormStatistics"/> in this step.</summary>
+    public virtual bool ChangesBuffers(ShardGrid grid, int shard) => Includes(grid, shard);
+
     /// <summary>Returns the number of elements in <see cref="ShardOutput.Rows"/> in this step. 0 if the loss doesn't compare feature vectors.</summary>
     public virtual int RowsLength(int shard) => 0;
 

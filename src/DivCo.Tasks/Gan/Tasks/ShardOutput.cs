@@ -15,4 +15,11 @@ namespace DivCo.Tasks.Gan;
 /// The means and variances that batch norm layers computed, with one entry for each call of a network. The networks are in the order of
 /// <see cref="GanUpdate.RunningStatistics"/>. Several calls of the same network follow one another.
 /// </param>
-internal sealed record ShardOutput(Tensor? Statistics, Tensor? Rows, IReadOnlyList<FlatTensors> NormStatistics);
+internal sealed record ShardOutput(Tensor? Statistics, Tensor? Rows, IReadOnlyList<FlatTensors> NormStatistics)
+{
+    /// <summary>
+    /// The last parts of <see cref="Rows"/>, which have equal sizes, may each need a backward pass of their own. They then have no graph there. Each of
+    /// these functions returns one of them with its graph, which it may compute again to save memory.
+    /// </summary>
+    public IReadOnlyList<Func<Tensor>> Parts { get; init; } = [];
+}

@@ -35,7 +35,7 @@ public sealed class NetworkRefusalTests
     [InlineData("layer_in_list", "in a ModuleList")]
     [InlineData("system_random", "generator.layer.bias", "System.Random")]
     [InlineData("counts_calls", "keep its state in persistent buffers")]
-    [InlineData("assigns_buffer", "after eval()", "copy_")]
+    [InlineData("assigns_buffer", "state_dict()", "copy_")]
     [InlineData("changes_parameter", "changes its parameter generator.layer.bias")]
     [InlineData("clips_parameter", "changes its parameter generator.layer.weight")]
     [InlineData("returns_float64", "returns Float64 [2, 1, 32, 32]", "expected images Float32")]
@@ -49,12 +49,12 @@ public sealed class NetworkRefusalTests
     [Theory]
     [InlineData("Painter", "")]
     [InlineData("Faulty", """ "fault": "MixesRows" """)]
-    public void Shards_of_negatives_are_refused_if_a_module_mixes_examples(string generator, string arguments)
+    public void Joined_calls_refuse_shards_of_negatives_if_a_module_mixes_examples(string generator, string arguments)
     {
-        var config = Config(generator, arguments);
+        var config = Config(generator, arguments) with { Scheme = StepScheme.Joined };
         Probe(config);
         var error = Assert.Throws<TrainingConfigException>(() => Probe(config with { NegativeShards = 2 }));
-        Assert.Mentions(error.Message, "shards.negatives");
+        Assert.Mentions(error.Message, "shards.negatives", "whole_batches");
     }
 
     [Fact]

@@ -14,8 +14,12 @@ public sealed class OwnTrainingTests
 {
     private const string Decay = """ "optimizer": {"lr": 0.01, "weight_decay": 0.1, "ema_decay": 0.5} """;
 
+    private const string OwnTerms = """
+        "model": {"losses": "Penalties"}, "losses": {"g_path_length": {"every": 2}}, "batch_size": 4, "shards": {"data": 2, "negatives": 2}, "contrast_every": 2
+        """;
+
     [Theory]
-    [InlineData("Painter", "Judge", "")]
+    [InlineData("Painter", "Critic", OwnTerms)]
     [InlineData("Skips", "Patches", """ "arguments": {"dropout": 0.5} """)]
     [InlineData("Unusual", "Spectral", Decay)]
     [InlineData("Faulty", "Patient", """ "arguments": {"fault": "nothing"}, "shards": {"data": 2, "negatives": 2} """)]
@@ -26,6 +30,9 @@ public sealed class OwnTrainingTests
     ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
 
     [Theory]
+    [InlineData("Painter", "Judge", "")]
+    [InlineData("Painter", "Judge", """ "scheme": "joined" """)]
+    [InlineData("Painter", "Critic", OwnTerms + """, "augment": true, "r1": 1, "discriminator_updates": 2 """)]
     [InlineData("Painter", null, "")]
     [InlineData(null, "Spectral", """ "r1": 10, "discriminator_updates": 2 """)]
     [InlineData("Skips", null, "")]

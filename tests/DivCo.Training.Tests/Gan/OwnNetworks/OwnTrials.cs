@@ -2,8 +2,10 @@ using DivCo.Api.V1;
 using DivCo.Images;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;
+using DivCo.Tasks.Gan.Alternating;
 using DivCo.Training.Tests.Gan.Paired;
 using Google.Protobuf;
+using static TorchSharp.torch;
 
 namespace DivCo.Training.Tests.Gan.OwnNetworks;
 
@@ -13,11 +15,13 @@ public static class OwnTrials
 {
     static OwnTrials() => Environment.SetEnvironmentVariable(NetworkFolder.Variable, AppContext.BaseDirectory);
 
-    /// <summary>Resolves a trial as a server does.</summary>
+    /// <summary>Resolves a trial as a server does for a new sweep.</summary>
     /// <inheritdoc cref="Spec"/>
     public static TrainingConfig Config(string? generator, string? discriminator, string fields = "")
     {
-        var resolved = NetworkCheck.Resolve(ResolvedSpec.Of(Spec(generator, discriminator, fields)));
+        var resolved = NetworkCheck.Resolve(
+            ResolvedSpec.Of(OpenFields.FillNew(Spec(generator, discriminator, fields), source: null))
+        );
         return TrainingConfig.Parse(CheckedTrials.Select(resolved).First(), path => path);
     }
 
@@ -56,4 +60,25 @@ public static class OwnTrials
 
     internal static ConditionedImages DataOf(TrainingConfig config) =>
         config.Paired is null ? TestTrials.Modes : PairedTrials.Waves;
+
+    /// <summary>Returns the inputs of the first shard, after an update has used them.</summary>
+    internal static ShardTensors GetInputs(GanTask task) =>
+        task.Cache<ShardTensors>(shard: 0, name: 0, () => throw new InvalidOperationException());
+
+    /// <summary>Gives two modules the weights of a task, and returns their parameters by the task's names.</summary>
+    internal static Dictionary<string, Tensor> TakeWeights(GanTask task, nn.Module generator, nn.Module discriminator)
+    {
+        var state = task.State.SelectMany(tensors => tensors.Constants).ToDictionary();
+        var parameters = List(generator, "generator").Concat(List(discriminator, "discriminator")).ToDictionary();
+        using var _ = no_grad();
+        foreach (var (name, parameter) in parameters)
+        {
+            parameter.copy_(state[name]);
+        }
+
+        return parameters;
+
+        static IEnumerable<(string, Tensor)> List(nn.Module module, string network) =>
+            module.named_parameters().Select(one => ($"{network}.{one.name}", (Tensor)one.parameter));
+    }
 }

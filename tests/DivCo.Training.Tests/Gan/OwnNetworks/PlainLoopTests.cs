@@ -1,5 +1,5 @@
 using DivCo.Losses;
-using DivCo.Tasks.Gan;
+using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan.Alternating;
 using DivCo.Tasks.Torch;
 using DivCo.TestNetworks;
@@ -18,11 +18,17 @@ public sealed class PlainLoopTests
         """;
 
     [Theory]
-    [InlineData("Painter", "Judge")]
-    [InlineData("Skips", "Patches")]
-    public void Both_updates_have_its_gradients(string generatorClass, string discriminatorClass)
+    [InlineData("Painter", "Judge", StepScheme.WholeBatches, 4)]
+    [InlineData("Painter", "Judge", StepScheme.Joined, 1)]
+    [InlineData("Skips", "Patches", StepScheme.WholeBatches, 1)]
+    public void Both_updates_have_its_gradients(
+        string generatorClass,
+        string discriminatorClass,
+        StepScheme scheme,
+        int calls
+    )
     {
-        var config = OwnTrials.Config(generatorClass, discriminatorClass, Settings);
+        var config = OwnTrials.Config(generatorClass, discriminatorClass, Settings) with { Scheme = scheme };
         using var scope = NewDisposeScope();
         using var task = new AlternatingTask(config, OwnTrials.DataOf(config), ComputeDevice.Cpu);
         task.DrawWeights(config.Seed);
@@ -36,22 +42,21 @@ public sealed class PlainLoopTests
         nn.Module<Tensor, Tensor, (Tensor Logits, Tensor Features)> discriminator = isPaired
             ? new Patches(1, 1)
             : new Judge(classes, 1, 32);
-        var parameters = TakeWeights(task, generator, "generator")
-            .Concat(TakeWeights(task, discriminator, "discriminator"))
-            .ToDictionary();
-        var inputs = task.Cache<ShardTensors>(shard: 0, name: 0, () => throw new InvalidOperationException());
+        var parameters = OwnTrials.TakeWeights(task, generator, discriminator);
+        var inputs = OwnTrials.GetInputs(task);
         var (reals, y) = (inputs.Reals, isPaired ? inputs.Conditions : inputs.Conditions.argmax(1));
 
         // 2. The step.
-        var all = cat([y, y, y, y]);
-        var images = generator.call(inputs.Latents, all);
+        var all = cat([y, y, y, y]).chunk(calls);
+        var images = cat([.. inputs.Latents.chunk(calls).Zip(all, generator.call)]);
         var fakes = images.narrow(0, 0, config.BatchSize);
         var lossD =
             softplus(-discriminator.call(reals, y).Logits).mean()
             + softplus(discriminator.call(fakes.detach(), y).Logits).mean();
-        var (logits, features) = discriminator.call(images, all);
+        var judged = images.chunk(calls).Zip(all, discriminator.call).ToList();
+        var features = cat(judged.ConvertAll(one => one.Features));
         var lossG =
-            softplus(-logits.narrow(0, 0, config.BatchSize)).mean()
+            softplus(-judged[0].Logits.narrow(0, 0, config.BatchSize)).mean()
             + (0.7 * new Contrastive(tau: 0.5, radius: 0.3, negatives: 2).Compare(features).mean())
             + ((config.Paired?.LambdaL1 ?? 0) * l1_loss(fakes, reals));
 
@@ -60,21 +65,5 @@ public sealed class PlainLoopTests
             var distance = ExactGradient.Distance(ExactGradient.OfWhole(loss, update.Trained, parameters), gradient);
             Assert.InRange(distance, 0, 1e-5);
         }
-    }
-
-    private static Dictionary<string, Tensor> TakeWeights(GanTask task, nn.Module module, string network)
-    {
-        var state = task.State.SelectMany(tensors => tensors.Constants).ToDictionary();
-        using var _ = no_grad();
-        return module
-            .named_parameters()
-            .ToDictionary(
-                one => $"{network}.{one.name}",
-                one =>
-                {
-                    one.parameter.copy_(state[$"{network}.{one.name}"]);
-                    return (Tensor)one.parameter;
-                }
-            );
     }
 }

@@ -61,7 +61,11 @@ internal interface IDiscriminator : INetwork
 /// <param name="ForRows">
 /// Judges selected images. Its argument gets a tensor with one row for each image of the batch, and returns the rows of the selected ones.
 /// </param>
-internal sealed record DiscriminatorOutput(Tensor Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows);
+internal sealed record DiscriminatorOutput(Tensor Trunk, Func<Func<Tensor, Tensor>, Judgement> ForRows)
+{
+    /// <summary>All results of a user's module, in its own shapes. Null for a built-in network.</summary>
+    public Tensor[]? Results { get; init; }
+}
 
 /// <summary>A discriminator's outputs for selected images.</summary>
 /// <param name="Logits">[rows], or one map for each image.</param>
@@ -85,6 +89,8 @@ internal sealed class AlternatingNetworks
         DiscriminatorStatistics = task.AllocateIfAny(Discriminator.Statistics);
         FrozenHead = task.AllocateIfAny(Heads.Frozen);
         LatentHead = task.AllocateIfAny(task.Terms.EstimatesLatents ? Heads.LatentHeadParameters : null);
+        Losses = model.Losses is null ? null : task.Own(new ModuleLosses(task));
+        TakeWholeBatches = Losses is not null || (MixesRows && task.Config.Scheme == StepScheme.WholeBatches);
     }
 
     public IGenerator Generator { get; }
@@ -110,8 +116,24 @@ internal sealed class AlternatingNetworks
     /// <summary>True if one of the networks <see cref="INetwork.MixesRows"/>.</summary>
     public bool MixesRows => Generator.MixesRows || Discriminator.MixesRows;
 
-    /// <summary>The networks that are the user's own.</summary>
-    public IEnumerable<ModuleNetwork> Modules => new INetwork[] { Generator, Discriminator }.OfType<ModuleNetwork>();
+    /// <summary>The user's own loss terms. Null if the trial has none.</summary>
+    public ModuleLosses? Losses { get; }
+
+    /// <summary>True if each batch gets its own calls. If nothing mixes rows, one call for all batches does the same in less time.</summary>
+    public bool TakeWholeBatches { get; }
+
+    /// <summary>The modules that are the user's own.</summary>
+    public IEnumerable<ModuleNetwork> Modules =>
+        new INetwork?[] { Generator, Discriminator, Losses }.OfType<ModuleNetwork>();
+
+    /// <summary>Returns the features that the contrastive term compares, before their normalisation.</summary>
+    public Tensor ComputeFeatures(Tensor trunk) =>
+        Heads.Features(FrozenHead?.Constants ?? new Dictionary<string, Tensor>(), trunk);
+
+    /// <summary>Returns the tensors that the calls of a network use as its parameters.</summary>
+    public Tensor[] ListLeaves(FlatTensors parameters) =>
+        Modules.FirstOrDefault(module => module.Parameters == parameters.Layout)?.Leaves
+        ?? [.. parameters.Leaves.Values];
 
     /// <summary>Creates the built-in generator. Networks for pairs ignore the number of classes.</summary>
     public static IGenerator CreateGenerator(ModelConfig model, int classes) =>

@@ -39,13 +39,36 @@ internal sealed class AlternatingTask : GanTask
         _judged = Latents.OnlyJudged();
         NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
         Generating = [_networks.GeneratorParameters];
+        KeptGraphs = KeptGraphs.For(
+            config,
+            _networks.Generator.Parameters.Parameters + _networks.Discriminator.Parameters.Parameters
+        );
+        var batches = Enumerable.Range(0, config.DiscriminatorUpdates);
+        if (_networks.TakeWholeBatches)
+        {
+            Latents = new ShardLatents(config, Grid, Terms.Contrast is not null, Terms.SecondCode, inWholeSteps: true);
+            Updates =
+            [
+                .. batches.Select(batch => new WholeDiscriminatorUpdate(this, batch, shard => BatchesOf(shard, batch))),
+                new WholeGeneratorUpdate(this, BatchesOfLast),
+            ];
+            return;
+        }
+
         Updates =
         [
-            .. from batch in Enumerable.Range(0, config.DiscriminatorUpdates)
+            .. from batch in batches
             select new DiscriminatorUpdate(config, _networks, Adversarial, shard => TensorsOf(shard, batch)),
             new GeneratorUpdate(this, _networks, TensorsOfLast),
         ];
     }
+
+    public AlternatingNetworks Networks => _networks;
+
+    /// <summary>Only whole batches use it.</summary>
+    public KeptGraphs KeptGraphs { get; init; }
+
+    public override bool DrawsAlone => _networks.Generator is ModuleGenerator { DrawsAlone: true };
 
     public override IReadOnlyList<StateDictEntry>? StateDict =>
         _networks.Modules.Any() ? [.. _networks.Modules.SelectMany(module => module.StateDict)] : null;
@@ -62,7 +85,10 @@ internal sealed class AlternatingTask : GanTask
     /// <summary>
     /// Returns work that generates the shard's images. The work can run early, because the discriminator's update doesn't change the generator.
     /// </summary>
-    public override Action? Preparation(int shard) => () => TensorsOfLast(shard).Generate();
+    public override Action? Preparation(int shard) =>
+        _networks.TakeWholeBatches
+            ? () => Array.ForEach(BatchesOfLast(shard).Kept, batch => BatchesOfLast(shard).Generate(batch))
+            : () => TensorsOfLast(shard).Generate();
 
     public override IEnumerable<(int Stream, int Index)> ListRows(int step, int position) =>
         Enumerable
@@ -82,6 +108,22 @@ internal sealed class AlternatingTask : GanTask
             input
         );
 
+    protected override Tensor DrawAlone(IReadOnlyList<FlatTensors> state, Tensor latent, Tensor input, ulong noise) =>
+        ((ModuleGenerator)_networks.Generator).Draw(
+            Find(state, _networks.Generator.Parameters)!.Constants,
+            Find(state, _networks.Generator.Statistics),
+            noise,
+            Device.Upload(latent),
+            input
+        );
+
+    private ShardBatches BatchesOfLast(int shard) => BatchesOf(shard, Config.DiscriminatorUpdates - 1);
+
+    private ShardBatches BatchesOf(int shard, int batch) =>
+        Cache(shard, (nameof(ShardBatches), batch), () =>
+            new ShardBatches(this, TensorsOf(shard, batch), shard, batch)
+        );
+
     private ShardTensors TensorsOfLast(int shard) => TensorsOf(shard, Config.DiscriminatorUpdates - 1);
 
     private ShardTensors TensorsOf(int shard, int batch) => Cache(shard, batch, () =>
@@ -94,10 +136,12 @@ internal sealed class AlternatingTask : GanTask
 
     /// <summary>
     /// Returns the source of a batch's latents. Only the last batch trains the generator, so the others need only the images that the discriminator
-    /// judges, unless batch norm makes these depend on the rest.
+    /// judges, unless batch norm makes these depend on the rest of a joined call.
     /// </summary>
     private ShardLatents LatentsOf(int batch) =>
-        batch == Config.DiscriminatorUpdates - 1 || _networks.MixesRows ? Latents : _judged;
+        batch == Config.DiscriminatorUpdates - 1 || _networks is { MixesRows: true, TakeWholeBatches: false }
+            ? Latents
+            : _judged;
 
     /// <summary>Creates the inputs of a shard for one batch.</summary>
     /// <returns>The inputs of <see cref="ShardTensors"/>, in host memory.</returns>

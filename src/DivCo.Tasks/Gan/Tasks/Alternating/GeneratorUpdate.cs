@@ -89,6 +89,5 @@ internal sealed class GeneratorUpdate(GanTask task, AlternatingNetworks networks
         return sums;
     }
 
-    private Tensor Features(Tensor trunk) =>
-        Normalize(networks.Heads.Features(networks.FrozenHead?.Constants ?? new Dictionary<string, Tensor>(), trunk));
+    private Tensor Features(Tensor trunk) => Normalize(networks.ComputeFeatures(trunk));
 }

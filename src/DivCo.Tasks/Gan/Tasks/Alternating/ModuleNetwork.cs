@@ -16,10 +16,14 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     private readonly GanTask _task;
     private readonly ModuleRecipe _recipe;
     private readonly FlatTensors? _frozen;
-    private readonly ModuleInstance _training;
 
-    /// <summary>The instances in evaluation mode that no thread uses now. Several threads may generate at once, each with other weights.</summary>
+    /// <summary>The instances for drawing that no thread uses now. Several threads may generate at once, each with other weights.</summary>
     private readonly ConcurrentStack<ModuleInstance> _idle = [];
+
+    /// <summary>Places for the changes to the buffers that nobody uses now. Creating one takes several operators for each buffer.</summary>
+    private readonly Stack<FlatTensors> _spareChanges = [];
+
+    private ModuleInstance _training;
 
     /// <exception cref="TrainingConfigException">This process lacks the class, or it can't be trained.</exception>
     protected ModuleNetwork(GanTask task, NetworkRole role)
@@ -38,6 +42,11 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     public bool MixesRows => Outline.MixesRows;
 
     public IReadOnlyList<StateDictEntry> StateDict => Outline.StateDict;
+
+    public NetworkClass Class => _recipe.Class;
+
+    /// <summary>The trained parameters of the object that computes in training.</summary>
+    public Tensor[] Leaves => [.. Parameters.Tensors.Select(tensor => _training.Parameters[tensor.Name])];
 
     protected ModuleOutline Outline { get; }
 
@@ -66,11 +75,72 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
         }
     }
 
+    /// <summary>Returns the object that computes in training, for a loss term. It gets its own copy of these buffers.</summary>
+    public nn.Module Lend(FlatTensors? buffers)
+    {
+        _training.ReplaceBuffers(buffers?.Constants);
+        return _training.Module;
+    }
+
+    /// <summary>Returns how the buffers have changed since <see cref="Lend"/>, in their flat layout.</summary>
+    public Tensor ReadChanges(FlatTensors buffers)
+    {
+        var changes = RentChanges();
+        WriteChanges(buffers, changes);
+        ReturnChanges(changes);
+        return changes.Buffer.clone();
+    }
+
+    /// <summary>Returns zeros in the layout of the buffers. Pass them to <see cref="ReturnChanges"/> afterwards.</summary>
+    public FlatTensors RentChanges()
+    {
+        if (!_spareChanges.TryPop(out var changes))
+        {
+            return new FlatTensors(Statistics, _task.Device, _task.Type);
+        }
+
+        changes.Clear();
+        return changes;
+    }
+
+    public void ReturnChanges(FlatTensors changes) => _spareChanges.Push(changes);
+
+    /// <summary>Lets a new object with the same parameters compute in training, until the result is disposed.</summary>
+    public IDisposable UseNewObject()
+    {
+        var trained = _training;
+        var created = CreateInstance();
+        created.Bind(Parameters.Tensors.ToDictionary(tensor => tensor.Name, tensor => trained.Parameters[tensor.Name]));
+        _training = created;
+        return new Replacement(this, trained);
+    }
+
+    /// <summary>Returns the gradients of those leaves that a scalar depends on.</summary>
+    /// <exception cref="TrainingConfigException">The backward pass has thrown.</exception>
+    public List<Tensor> Differentiate(Tensor scalar, Tensor[] leaves, bool keepsGraph = false)
+    {
+        List<Tensor> gradients = [];
+        if (scalar.requires_grad)
+        {
+            LibTorch.OnThisThread(() =>
+                gradients.AddRange(
+                    Class.Run(
+                        _task.Device,
+                        () => "in the backward pass",
+                        () => autograd.grad([scalar], leaves, retain_graph: keepsGraph, allow_unused: true)
+                    )
+                )
+            );
+        }
+
+        return gradients.FindAll(gradient => gradient is { IsInvalid: false });
+    }
+
     public void Dispose()
     {
-        foreach (var instance in _idle.Append(_training))
+        foreach (var owned in _idle.Append(_training).Concat<IDisposable>(_spareChanges))
         {
-            instance.Dispose();
+            owned.Dispose();
         }
     }
 
@@ -85,7 +155,7 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     {
         var results = buffers.TrainingSeed is { } seed
             ? Train(buffers, seed, values, conditions)
-            : Evaluate(parameters, buffers, values, conditions);
+            : Evaluate(parameters, buffers, DeriveSeed(_task.Config.Seed), values, conditions);
         LayerWatch.Note(_recipe.Class.Role.Name, results[0]);
         return results;
     }
@@ -95,21 +165,28 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
         var results = Run(_training, buffers, seed, values, conditions);
         if (buffers.Result is { } changes)
         {
-            using var _ = no_grad();
-            foreach (var (name, buffer) in _training.Buffers)
-            {
-                changes.Constants[name].copy_(buffer);
-            }
-
-            changes.Buffer.sub_(buffers.Kept!.Buffer);
+            WriteChanges(buffers.Kept!, changes);
         }
 
         return results;
     }
 
-    private Tensor[] Evaluate(
+    private void WriteChanges(FlatTensors before, FlatTensors changes)
+    {
+        using var _ = no_grad();
+        foreach (var (name, buffer) in _training.Buffers)
+        {
+            changes.Constants[name].copy_(buffer);
+        }
+
+        changes.Buffer.sub_(before.Buffer);
+    }
+
+    /// <summary>Calls an object in the mode of the drawing.</summary>
+    protected Tensor[] Evaluate(
         IReadOnlyDictionary<string, Tensor> parameters,
         CallBuffers buffers,
+        ulong seed,
         Tensor values,
         Tensor conditions
     )
@@ -117,13 +194,13 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
         if (!_idle.TryPop(out var instance))
         {
             instance = CreateInstance();
-            instance.Evaluate();
+            instance.PrepareDrawing();
         }
 
         try
         {
             instance.Bind(parameters);
-            return Run(instance, buffers, DeriveSeed(_task.Config.Seed), values, conditions);
+            return Run(instance, buffers, seed, values, conditions);
         }
         finally
         {
@@ -155,11 +232,23 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
             index: 0,
             element: 0
         );
+
+    private sealed class Replacement(ModuleNetwork network, ModuleInstance trained) : IDisposable
+    {
+        public void Dispose()
+        {
+            network._training.Dispose();
+            network._training = trained;
+        }
+    }
 }
 
 /// <summary>A user's own generator.</summary>
 internal sealed class ModuleGenerator(GanTask task) : ModuleNetwork(task, NetworkRole.Generator), IGenerator
 {
+    /// <inheritdoc cref="GanTask.DrawsAlone"/>
+    public bool DrawsAlone => Outline.DrawsAlone;
+
     /// <summary>Returns sides that any U-Net takes if it takes those of the training: multiples of the largest power of two that divides these.</summary>
     public static (int Least, int Multiple) FindInputSides(ModelConfig model)
     {
@@ -174,6 +263,16 @@ internal sealed class ModuleGenerator(GanTask task) : ModuleNetwork(task, Networ
         Tensor conditions,
         LatentRows? order = null
     ) => Call(parameters, statistics, latents, LatentRows.Expand(conditions, latents.Shape[0], order))[0];
+
+    /// <summary>Draws images outside of the training.</summary>
+    /// <param name="seed">Decides their noise.</param>
+    public Tensor Draw(
+        IReadOnlyDictionary<string, Tensor> parameters,
+        FlatTensors? buffers,
+        ulong seed,
+        Tensor latents,
+        Tensor conditions
+    ) => Evaluate(parameters, new(buffers, Result: null), seed, latents, conditions)[0];
 }
 
 /// <summary>A user's own discriminator.</summary>
@@ -196,6 +295,6 @@ internal sealed class ModuleDiscriminator(GanTask task) : ModuleNetwork(task, Ne
         var results = Call(parameters, statistics, images, conditions);
         var logits = results[0].view(rows, -1);
         var trunk = results[1].view([rows, .. TrunkShape]);
-        return new(trunk, select => new(select(logits), select(trunk)));
+        return new(trunk, select => new(select(logits), select(trunk))) { Results = results };
     }
 }
