@@ -30,7 +30,6 @@ public sealed class HintTests : IDisposable
         CheckHint(await Validate($"  {spec}"), hint);
 
     [Theory]
-    [InlineData("trial: {losses: {vgg: vgg.py:Loss}}")]
     [InlineData("trial: {model: {reverse_generator: back.py:Back}}")]
     [InlineData("parameters: {gradient_penalty: {values: [1]}}")]
     public async Task Other_losses_and_more_networks_need_a_step(string spec) =>

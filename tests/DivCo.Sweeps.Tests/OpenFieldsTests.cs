@@ -85,6 +85,21 @@ public sealed class OpenFieldsTests
         Assert.Equal(Begin(Parse(Pairs)).Trial.Dataset, child.Trial.Dataset);
     }
 
+    [Theory]
+    [InlineData("'model': {'generator': 'Mine'}, 'scheme': 'joined'", "", "joined")]
+    [InlineData("'model': {'generator': 'Mine'}, 'scheme': 'joined'", ", 'losses': 'Terms'", "whole_batches")]
+    [InlineData("'model': {'generator': 'Mine'}", "", "whole_batches")]
+    [InlineData("'steps': 5", "", "whole_batches")]
+    public void The_scheme_is_inherited_if_the_source_had_a_choice_and_the_child_can_train_with_it(
+        string source,
+        string model,
+        string scheme
+    )
+    {
+        var given = Parse($"'startFrom': 'x', 'model': {{'generator': 'Mine'{model}}}");
+        Assert.Equal(scheme, Begin(given, Search(source)).Trial.Scheme);
+    }
+
     [Fact]
     public void The_final_sweep_differs_from_the_winner_only_in_its_start()
     {

@@ -215,7 +215,7 @@ public sealed class SweepFileTests
         "f:17:12: error: trial.model:",
         "mapping",
         "'32'",
-        "known keys: image_size"
+        "divco explain trial.model"
     )]
     [InlineData(
         "    model: {width: 32}",

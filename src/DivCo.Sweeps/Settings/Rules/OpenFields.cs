@@ -26,7 +26,10 @@ public static class OpenFields
     )
     {
         var values = SelectFitting(given, source is null ? [] : Inheritance.List(given, source), check);
-        if (values.ContainsKey(SchemeChoice.Path) && SchemeChoice.Refuse(ResolvedSpec.Of(With(given, values)).Complete).Any())
+        if (
+            values.ContainsKey(SchemeChoice.Path)
+            && SchemeChoice.Refuse(ResolvedSpec.Of(With(given, values)).Complete).Any()
+        )
         {
             values.Remove(SchemeChoice.Path);
         }

@@ -391,9 +391,7 @@ public static class SweepFields
     /// <summary>Returns advice for a name that asks for something that only a user's own step can do. Null for other names.</summary>
     private static string? AdviseStep(string name) =>
         name.Split('.')
-            .Any(part =>
-                part is "losses" or "gradient_penalty" or "lambda_gp" or "reverse_generator" or "reverse_discriminator"
-            )
+            .Any(part => part is "gradient_penalty" or "lambda_gp" or "reverse_generator" or "reverse_discriminator")
             ? "for other losses or more networks, write a loop, as docs/loops.md shows"
             : null;
 
