@@ -1,4 +1,5 @@
 using DivCo.Api.V1;
+using DivCo.Formats;
 using DivCo.Platform;
 using Microsoft.Win32.SafeHandles;
 
@@ -67,11 +68,13 @@ public sealed record ChildHost(string HardwareClass)
     /// <summary>Null if the child shares no copies with other workers.</summary>
     public SharedCopies? Copies { get; init; }
 
-    /// <summary>True if the child only repeats what a trial has done, and so must leave the user's files as they are.</summary>
-    public bool SparesFiles { get; init; }
+    public FileUse FileUse { get; init; } = FileUse.Check;
 
-    /// <summary>Opens the file for <see cref="TrainingRole.CountSteps"/>. Returns null outside a trial's training, or if it can't be written.</summary>
-    public Func<SafeFileHandle?> OpenStepCounts { get; init; } = () => null;
+    /// <summary>The folder of the trial that the child trains. Null if it trains none.</summary>
+    public TrialFolders? Trial { get; init; }
+
+    /// <summary>Opens or creates a file in the folder of the <see cref="Trial"/>. Returns null if it can't be written.</summary>
+    public Func<string, SafeFileHandle?> OpenTrialFile { get; init; } = _ => null;
 
     public HostedShards Shards { get; init; }
 

@@ -16,6 +16,7 @@ public sealed class PythonChild : IDisposable
     /// <summary>The start of a printed line for <see cref="ChildHost.Alerted"/>: see <c>divco/_child/process/user_warnings.py</c>.</summary>
     private const string AlertMark = "divco alert: ";
 
+    private static readonly TimeSpan _endDeadline = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _pollPeriod = TimeSpan.FromMilliseconds(250);
 
@@ -33,6 +34,7 @@ public sealed class PythonChild : IDisposable
     private ChildException? _failure;
     private int _alerts;
     private bool _isInCollective;
+    private volatile bool _isBusy;
     private bool _isDisposed;
 
     public PythonChild(ChildHost host, ForkedProcess process)
@@ -77,7 +79,11 @@ public sealed class PythonChild : IDisposable
     }
 
     /// <summary>Kills the child and its loaders, and ends any wait for it. Any thread may call this.</summary>
-    public void Kill() => _process.Kill();
+    public void Kill()
+    {
+        _isBusy = true;
+        _process.Kill();
+    }
 
     /// <summary>Gives the child up without ending it. Afterwards, this object is disposed.</summary>
     /// <param name="send">Gets the process, whose files it must pass on, and the lines that it has printed.</param>
@@ -99,7 +105,8 @@ public sealed class PythonChild : IDisposable
         _process.Dispose();
     }
 
-    /// <summary>Kills the child, and waits until it has freed its device. A process that hangs in a driver may never do so.</summary>
+    /// <summary>Ends the child, and waits until it has freed its device. A process that hangs in a driver may never do so.</summary>
+    /// <remarks>An idle child first gets time to join the user's threads, or to undo a setup that hasn't trained.</remarks>
     public void Dispose()
     {
         if (_isDisposed)
@@ -108,6 +115,12 @@ public sealed class PythonChild : IDisposable
         }
 
         _isDisposed = true;
+        if (!_isBusy)
+        {
+            _process.Channel.Interrupt();
+            _process.WaitForExit(_endDeadline);
+        }
+
         _onKill.Dispose();
         Kill();
         _process.WaitForExit(_exitDeadline);
@@ -136,6 +149,7 @@ public sealed class PythonChild : IDisposable
         }
 
         Reply<T> answer;
+        _isBusy = true;
         _monitor?.Begin(_process, request);
         try
         {
@@ -155,6 +169,7 @@ public sealed class PythonChild : IDisposable
             _monitor?.End(_process);
         }
 
+        _isBusy = answer.Collective is not null;
         ComputeCounter.Add();
         foreach (var warning in answer.Warnings.Select(_secrets.Blank).Select(ChildFinding.CleanWarning))
         {

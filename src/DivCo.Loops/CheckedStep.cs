@@ -30,6 +30,11 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
             return;
         }
 
+        if (!state.Python.Child.Call(new SetupRole.InspectSetup()).MayBecomeFirst)
+        {
+            return;
+        }
+
         state.Python.Child.Release(
             (process, printed) =>
             {

@@ -449,6 +449,7 @@ public sealed class PythonReplica : Replica
         var isKnown = ranks.Any(rank => rank.ChoosesGpuByRank);
 
         _state.EndChildren();
+        _ = messages.Gather(""); // each rank's child has now undone its setup
         var shards = CreateShards(seat, gpus, isKnown, run.Halt?.Abort ?? CancellationToken.None);
         using var before = _state;
         UseState(shards);

@@ -84,11 +84,7 @@ internal sealed class PythonStep : IDisposable
             bundle = copies.Get(config.Step.File, () => SharedFile.CopyFrom(stored, stored.Length), _ => { }, cancel);
             var known = SweepReads.Read(config.Step.Sweep);
             group.CallEach(known.CreateRequest(config.Step.Trust, config.Step.Sweep?.Root ?? host.Results));
-            if (host.SparesFiles)
-            {
-                group.CallEach(new SetupRole.SpareFiles());
-            }
-
+            group.CallEach(Ledgers.CreateRequest(config, host));
             group.Join();
             var request = CreateRequest(config, bundle.Handle, host.Device, host.DataloaderWorkers);
             var definitions = group.CallAll(_ => request, beforeCollective: turn.Dispose);
@@ -113,13 +109,19 @@ internal sealed class PythonStep : IDisposable
         }
     }
 
-    /// <summary>Sends <see cref="TrainingRole.CountSteps"/>, if the host has such a file and can write to it.</summary>
-    public void CountSteps()
+    /// <summary>Sends <see cref="TrainingRole.CountSteps"/>, if the host has a trial's folder and can write to it.</summary>
+    public void CountSteps(TrainingConfig config)
     {
-        using var file = _host.OpenStepCounts();
-        if (file is not null)
+        if (_host.Trial is not { } trial)
         {
-            Group.CallEach(new TrainingRole.CountSteps(file));
+            return;
+        }
+
+        using var counts = _host.OpenTrialFile(trial.FindStepCounts());
+        using var ledger = _host.OpenTrialFile(Ledgers.Locate(trial, config));
+        if (counts is not null && ledger is not null)
+        {
+            Group.CallEach(new TrainingRole.CountSteps(counts, ledger, Path.GetFullPath(trial.Root)));
         }
     }
 

@@ -184,7 +184,7 @@ public sealed class LoopHalf : TrainingHalf
                 DataloaderWorkers = ChildHost.ReadDataloaderWorkers(resources),
                 Recording = recording,
                 Shards = shards,
-                SparesFiles = true,
+                FileUse = FileUse.Visit,
                 Kill = cancel,
             };
             return new PythonReplica(config, host, cancel);

@@ -89,7 +89,8 @@ public sealed class DeletionTests : IDisposable
         string[] history =
         [
             Create("s/trials/0/metrics.jsonl"),
-            Create(new TrialFolders("s/trials/0").GetStepCounts("train.py")),
+            Create(new TrialFolders("s/trials/0").FindStepCounts()),
+            Create(new TrialFolders("s/trials/0").GetLedger("main")),
             Create("s/trials/1/samples/step-000010.png"),
         ];
         string[] gone = onlyCheckpoints ? checkpoints : [.. checkpoints, .. history];

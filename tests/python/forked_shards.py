@@ -41,6 +41,12 @@ class Seat:
         _send(self.pipe, "call", call)
         self.pipe.recv_bytes()
 
+    def die(self, result):
+        """Returns a result from the middle of the work, and waits for the kill."""
+        _send(self.pipe, "result", result)
+        self.pipe.poll(None)
+        os._exit(0)
+
 
 class Shard(stand_in.Trial):
     """One shard of a trial. All shards must call the same methods in the same order."""

@@ -5,11 +5,14 @@
 
 import collections
 import functools
+import itertools
+import os
 import pathlib
 import random
 import sys
 import tempfile
 import warnings
+import zlib
 from typing import NamedTuple
 
 import forked_shards
@@ -30,10 +33,12 @@ class Event(NamedTuple):
     Attributes:
         kind: "validate" is the validation that closes a run, after which the same processes train on. After "stop"
             and "kill", new ones do. The checkpoint of a kill is one of the recovery clock, so it has no audit.
+        lost: The number of times that the process uses a file after the checkpoint, before it's killed.
     """
 
     step: int
     kind: str
+    lost: int = 0
 
 
 class Stage(NamedTuple):
@@ -46,10 +51,11 @@ class Stage(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """The checksums of each shard's weights, and the results of shard 0's validations by their steps."""
+    """The checksums of each shard's weights, shard 0's validations by their steps, and the script's files."""
 
     weights: list[dict[str, str]]
     validations: dict[int, dict[str, float]]
+    files: dict[str, int | None]
 
 
 class Failure(NamedTuple):
@@ -64,7 +70,21 @@ def draw(seed):
     choices = random.Random(seed)
     program = programs.draw(choices)
     steps = choices.sample(range(1, STEPS - 1), choices.choice([1, 1, 2]))
-    return program, [Event(step, choices.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+    history = [Event(step, choices.choice(["stop", "kill", "validate"])) for step in sorted(steps)]
+    program = programs.add_files(program, choices)
+    return program, [_add_loss(event, choices) if program.files else event for event in history]
+
+
+def draw_with_files(seed):
+    """Like `draw`, for a program that hardly has anything but its files, and so is cheap. All its events are kills."""
+    choices = random.Random(seed)
+    program = programs.add_files(programs.Program(validate_every=choices.choice([None, 1, 3])), choices)
+    steps = sorted(choices.sample(range(STEPS - 1), choices.choice([1, 2])))
+    return program, [_add_loss(Event(step, "kill"), choices) for step in steps]
+
+
+def _add_loss(event, choices):
+    return event._replace(lost=choices.randrange(16)) if event.kind == "kill" else event
 
 
 @functools.cache
@@ -96,6 +116,8 @@ def find_failure(program, history):
         return Failure("the weights differ silently")
     if repr(found.validations) != repr(expected.validations):  # a NaN doesn't equal itself
         return Failure("the metrics differ", f"expected {expected.validations}, found {found.validations}")
+    if found.files != expected.files:
+        return Failure("the files differ", str(found.files.items() ^ expected.files.items()))
     return None
 
 
@@ -111,10 +133,15 @@ def shrink(program, history, failure):
 def _train_reference(file, shards):
     """Gloo adds three numbers in another order, so the outcome of three ranks comes from a calm trial."""
 
+    project = _create_project(file)
+
     def train(rank):
+        os.chdir(project)
         main = functools.partial(programs.import_main(file), has_ddp=shards > 1)
         validations = {}
         loop = plain_loop.train(main, STEPS, shards, rank, validations=validations)
+        if hasattr(loop, "log"):
+            loop.log.close()
         return Stage(None, validations, weights=_hash_weights(loop, rank))
 
     if shards == 1:
@@ -123,7 +150,7 @@ def _train_reference(file, shards):
         ranks = forked_shards.run_with_gloo(2, lambda: train(torch.distributed.get_rank()))
     else:
         return _train(file, shards, history=[], audits=())[0]
-    return Outcome([rank.weights for rank in ranks], ranks[0].validations)
+    return Outcome([rank.weights for rank in ranks], ranks[0].validations, _hash_files(project))
 
 
 def _train(file, shards, history, audits):
@@ -132,25 +159,30 @@ def _train(file, shards, history, audits):
     start = 0
     checkpoint = None
     warned = set()
+    project = _create_project(file)
+    waiting = list(history)
     for end in [event.step for event in history if event.kind != "validate"] + [STEPS]:
-        events = [event for event in history if start < event.step <= end]
-        work = functools.partial(_train_stage, file, start, checkpoint, events, audits)
+        events = [event for event in waiting if event.step <= end]
+        waiting = waiting[len(events) :]
+        work = functools.partial(_train_stage, file, project, start, checkpoint, events, audits)
         stages = forked_shards.run_shards(shards, work)
         warned.update(stage.warning for stage in stages if stage.warning)
         validations |= stages[0].validations
         start = end
         checkpoint = stages[0].checkpoint
-    return Outcome([stage.weights for stage in stages], validations), sorted(warned)
+    return Outcome([stage.weights for stage in stages], validations, _hash_files(project)), sorted(warned)
 
 
-def _train_stage(file, start, checkpoint, events, audits, seat):
+def _train_stage(file, project, start, checkpoint, events, audits, seat):
     """Runs in a new process for each shard."""
+    os.chdir(project)
+    folder = project.with_suffix(".trial")
     main = programs.import_main(file)
     if seat.shards == 1:
-        trial = stand_in.Trial(main, epochs=EPOCHS)
+        trial = stand_in.Trial(main, epochs=EPOCHS, folder=folder)
         save = trial.save
     else:
-        trial = forked_shards.Shard(seat, main, epochs=EPOCHS)
+        trial = forked_shards.Shard(seat, main, epochs=EPOCHS, folder=folder)
         save = trial.save_all
     if checkpoint:
         trial.load(start, checkpoint)
@@ -159,13 +191,37 @@ def _train_stage(file, start, checkpoint, events, audits, seat):
         trial.train(event.step, audits)
         if event.kind != "kill":
             trial.audit()
-        checkpoint = save()
+        checkpoint = save() if event.step else None
         if event.kind != "validate":
-            return Stage(trial.warning, trial.validations, checkpoint)
+            stage = Stage(trial.warning, trial.validations, checkpoint)
+            if event.lost:
+                _die_later(event.lost, functools.partial(seat.die, stage))
+                trial.train(STEPS, audits)
+            return stage
         trial.validate()
 
     trial.train(STEPS, audits)
-    return Stage(trial.warning, trial.validations, weights=_hash_weights(trial.worker.step.module, seat.shard))
+    stage = Stage(trial.warning, trial.validations, weights=_hash_weights(trial.worker.step.module, seat.shard))
+    if os.path.exists("out"):
+        save()
+        trial.worker.cleanup.close()
+    return stage
+
+
+def _die_later(uses, die):
+    """Uses an audit event, because divco would undo a counter that the program can reach."""
+    counts = itertools.count(1)
+    sys.addaudithook(lambda event, _: event == "program.interrupt" and next(counts) == uses and die())
+
+
+def _create_project(file):
+    return pathlib.Path(tempfile.mkdtemp(dir=file.parent))
+
+
+def _hash_files(project):
+    """Leaves out the files that a resume has put aside."""
+    found = [path for path in project.rglob("*") if "divco-kept-" not in str(path)]
+    return {str(path.relative_to(project)): zlib.crc32(path.read_bytes()) if path.is_file() else None for path in found}
 
 
 def _hash_weights(loop, shard):

@@ -62,8 +62,9 @@ def train(main, steps, shards=1, shard=0, seed=0, validations=None):
 def _validate(loop, position):
     modes = {layer: layer.training for layer in loop.modules()}
     result = loop.validate(**_select(loop.validate, position))
-    for layer, mode in modes.items():
-        layer.training = mode
+    switched = [network for network in loop.children() if network.training != modes[network]]
+    for layer in [layer for network in switched for layer in network.modules() if layer in modes]:
+        layer.training = modes[layer]
     return result
 
 

@@ -7,6 +7,7 @@ import textwrap
 import types
 from typing import NamedTuple
 
+import file_parts
 import program_parts as parts
 from program_parts import Part
 
@@ -23,6 +24,7 @@ WORKERS = {
 
 TEMPLATE = string.Template("""\
 import argparse, collections, contextlib, copy, dataclasses, enum, functools, io, random, time
+import glob, os, pathlib, shutil, sys, zlib
 
 import divco, numpy, torch
 from torch import distributed, nn
@@ -55,6 +57,7 @@ class Meter:
         self.total += value
         self.count += 1
 
+$file_helpers
 def add_up(loss):
     total = loss.detach().clone()
     if $shards > 1:
@@ -179,6 +182,8 @@ class Program:
     validate_every: int | None = None
     validates_in_train_mode: bool = False
     steering: tuple[str, ...] = ()
+    folder: str = "any"
+    files: tuple[file_parts.Use, ...] = ()
 
     def __repr__(self):
         choices = ", ".join(f"{name}={value!r}" for name, value in self.list_choices().items())
@@ -211,11 +216,16 @@ class Program:
             chosen.append(_create_part(variable, name))
             if keyword := parts.PLACES[variable.place].keyword:
                 declarations.append(f"{keyword} {name}")
+        if self.files:
+            chosen.append(file_parts.create_start(self.folder))
+            chosen += [file_parts.create_part(use, f"use{number}") for number, use in enumerate(self.files)]
+            declarations.append("nonlocal seen")
 
         # Only then does a plain script have the random numbers of shards that take turns.
         takes_turns = self.shards > 1 and not self.has_ddp
         return TEMPLATE.substitute(
             vars(self),
+            file_helpers=file_parts.HELPERS,
             takes_turns=takes_turns,
             has_transforms=self.has_transforms and not takes_turns,
             has_generator=self.has_generator or takes_turns,
@@ -259,6 +269,13 @@ def draw(random):
         has_generator=random.random() < 0.25,
         workers=random.choices(list(WORKERS), weights=[5, 1, 1, 1])[0],
     )
+
+
+def add_files(program, random):
+    """Returns a program that also uses files. Several shards would race for them."""
+    if program.shards > 1:
+        return program
+    return dataclasses.replace(program, folder=random.choice(list(file_parts.FOLDERS)), files=file_parts.draw(random))
 
 
 def import_main(file):

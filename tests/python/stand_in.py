@@ -8,6 +8,7 @@ import contextlib
 import functools
 import json
 import os
+import pathlib
 import types
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, ParamSpec, TypeVar
@@ -68,6 +69,7 @@ def imitate_bundle(create: Create) -> Any:
         list_start_refusals=list,
         is_strict=True,
         rules=2,
+        list_scripts=list,
         expect=lambda *_: None,
         reads=reads,
         watch=reads.watch,
@@ -84,6 +86,9 @@ class Checkpoint(list[dict[str, Tensor]]):
 
 class Trial:
     """The training of one shard.
+
+    Args:
+        folder: The trial's folder in the results, which all its processes share. None if it has none.
 
     Attributes:
         opened, probed: The worker's answers to `open` and to `probe`.
@@ -105,7 +110,9 @@ class Trial:
         epochs: int | None = None,
         dataloader_workers: int | None = None,
         shuffles: bool = False,
+        folder: pathlib.Path | None = None,
     ):
+        self.folder = folder
         self.shards = shards
         self.is_exact = is_exact
         self.step = 0
@@ -129,6 +136,8 @@ class Trial:
             "takes_turns": None,
             "cudnn_workspace_mib": None,
         }
+        if folder:
+            send(self.worker.expect_files, use="trial", ledgers=read_ledgers(folder), trial=str(folder))
         bundle = imitate_bundle(create) if callable(create) else create
         ordering = contextlib.nullcontext() if shuffles else mock.patch.object(Source, "create", create_source_in_order)
         with mock.patch.object(self.worker, "_load_bundle", return_value=bundle), ordering:
@@ -158,6 +167,12 @@ class Trial:
 
     def configure(self) -> None:
         send(self.worker.configure)
+        if self.folder:
+            self.folder.mkdir(parents=True, exist_ok=True)
+            counts, ledger = (os.open(self.folder / name, os.O_RDWR | os.O_CREAT) for name in ("steps", "files"))
+            send(self.worker.training.count_steps, file=counts, ledger_file=ledger, trial=str(self.folder))
+            os.close(counts)
+            os.close(ledger)
 
     def train(self, until: int, audits: Collection[int] | None = None) -> "Trial":
         """Trains up to a step. Audits the state before each step in `audits`, or by default when a real trial does."""
@@ -212,7 +227,10 @@ class Trial:
     def save(self) -> Checkpoint:
         """Returns a checkpoint with its proof. Like one of the recovery clock, it has no audit."""
         proof = self.prove() if self.is_exact else None
-        return Checkpoint(self.read_state(), proof)
+        checkpoint = Checkpoint(self.read_state(), proof)
+        if self.folder:
+            (self.folder / f"checkpoints/step-{self.step}-e1").mkdir(parents=True, exist_ok=True)
+        return checkpoint
 
     def read_state(self) -> list[dict[str, Tensor]]:
         """Returns the tensors of a checkpoint's two files, without running the user's code."""
@@ -275,6 +293,12 @@ class Trial:
 
     def name_rows(self) -> list[str]:
         return send(self.worker.dataset.name_rows, step=self.step, present=self.step)
+
+
+def read_ledgers(folder: pathlib.Path) -> list[str]:
+    """Returns what Ledgers.cs sends for a trial."""
+    text = (folder / "files").read_text() if (folder / "files").exists() else ""
+    return [text] if text or (folder / "checkpoints").exists() else []
 
 
 def decode_picture(picture: messages.ValidationPicture) -> Tensor:

@@ -205,6 +205,7 @@ def load_without_program(trial, create):
 
     answer = {
         "expect": {"reads": [], "results": None, "refusals": {}},
+        "files": {"use": "visit", "ledgers": [], "trial": None},
         "open": trial.open_fields | {"reads_data": False},
         "bundle": f"{os.environ['DIVCO_TRUSTED_CODE']}/{digest}.zip",
         "weights": store("weights", weights),

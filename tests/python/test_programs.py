@@ -1,6 +1,7 @@
 """Random scripts end with the weights and the metrics of plain PyTorch, or of DDP, whatever interrupts their trials.
 
 Each speed has a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs of all speeds together.
+DIVCO_TEST_FILE_PROGRAMS sets that of the cheap ones, which only have files and kills.
 """
 
 import os
@@ -11,6 +12,7 @@ from histories import Event
 from programs import Program, Variable
 
 PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
+FILE_PROGRAMS = int(os.environ.get("DIVCO_TEST_FILE_PROGRAMS", "3"))
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
@@ -38,6 +40,13 @@ def test_a_random_program_equals_its_plain_script(seed, request):
             program.write(),
         ]
         pytest.fail("\n\n".join(lines), pytrace=False)
+
+
+@pytest.mark.parametrize("seed", range(FILE_PROGRAMS))
+def test_a_random_program_with_kills_has_the_files_of_its_plain_script(seed):
+    program, history = histories.draw_with_files(seed)
+    failure = histories.find_failure(program, history)
+    assert failure is None, f"{failure.kind}: {failure.details}\n{program}, {history}"
 
 
 @pytest.mark.slow

@@ -203,7 +203,7 @@ class TestModes:
 
         def validate(step):
             seen = {"is_training": model.training, "has_gradients": torch.is_grad_enabled()}
-            model.train(step == 2)
+            model.eval()
             torch.set_grad_enabled(False)
             return seen
 
@@ -211,6 +211,16 @@ class TestModes:
         for step in (1, 2, 3):
             assert trial.train(step).validations[step] == {"is_training": 1, "has_gradients": 1}
             assert [layer.training for layer in model.modules()] == [True, True, False, True]
+
+    def test_a_layer_that_the_function_freezes_stays_frozen_also_in_a_new_process(self):
+        def main():
+            model = nn.Sequential(nn.Linear(4, 4), nn.BatchNorm1d(4))
+            return create_loop(lambda: model[1].eval() and None, model=model)
+
+        whole = Trial(main).train(4)
+        continued = Trial(main).load(4, whole.save()).train(6)
+        assert continued.worker.step.module.model[1].num_batches_tracked == 3
+        assert continued.hash() == whole.train(6).hash()
 
     def test_a_layer_that_two_networks_share_keeps_its_mode(self):
         norm = nn.BatchNorm1d(4).eval()

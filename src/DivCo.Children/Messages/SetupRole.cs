@@ -17,8 +17,15 @@ public static class SetupRole
         IReadOnlyDictionary<string, string> Refusals
     ) : ChildRequest, IReplayed;
 
-    /// <summary>Makes the child undo all that it does to the user's files, when it ends.</summary>
-    public sealed record SpareFiles : ChildRequest;
+    /// <summary>Tells a new child how it may treat the user's files.</summary>
+    /// <param name="Ledgers">The texts that may list the trial's outputs, the newest first. A trial that resumes has one, even if it's empty.</param>
+    /// <param name="Trial">The trial's folder, if the child trains it.</param>
+    public sealed record ExpectFiles(FileUse Use, IReadOnlyList<string> Ledgers, string? Trial)
+        : ChildRequest,
+            IReplayed;
+
+    /// <summary>Returns how the setup has treated the user's files.</summary>
+    public sealed record InspectSetup : ChildRequest<InspectedSetup>;
 
     /// <summary>Returns the digest that each input of <see cref="Expect"/> has now, without running the bundle's code.</summary>
     public sealed record ReadAgain(SafeFileHandle BundleFile) : ChildRequest<IReadOnlyList<string>>;
@@ -105,6 +112,22 @@ public static class SetupRole
     /// <summary>Fails unless the GPU trains a tiny network. Such a child gets no other message.</summary>
     public sealed record TestGpu : ChildRequest;
 }
+
+/// <summary>The reason for which a child runs the user's code.</summary>
+public enum FileUse
+{
+    /// <summary>It trains. Only the first setup of a trial may change existing files.</summary>
+    Trial,
+
+    /// <summary>It tries the code before the sweep is known.</summary>
+    Check,
+
+    /// <summary>It repeats what a trial has done, and must leave the files as they are.</summary>
+    Visit,
+}
+
+/// <param name="MayBecomeFirst">True if it has seen and changed the files just as a trial's first setup would.</param>
+public sealed record InspectedSetup(bool MayBecomeFirst);
 
 /// <param name="Value">The module's name with the hash of its bundle. Null after an error.</param>
 public sealed record PackedCode(string? Value = null, string? Error = null);

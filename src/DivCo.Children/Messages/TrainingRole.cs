@@ -11,8 +11,9 @@ public static class TrainingRole
     /// <param name="SpanFile">See <c>StepSpan.cs</c>.</param>
     public sealed record Train(int Step, int End, SafeFileHandle SpanFile) : ChildRequest<TrainedSteps>, IReplayed;
 
-    /// <summary>Gives the child the file in which each shard counts its steps. A step that runs again then leaves the user's files alone.</summary>
-    public sealed record CountSteps(SafeFileHandle File) : ChildRequest;
+    /// <summary>Gives the child the files in which the shards count their steps, and list their outputs. A resume then undoes what the lost steps have written.</summary>
+    /// <param name="Trial">The trial's folder, which the child may not be able to read.</param>
+    public sealed record CountSteps(SafeFileHandle File, SafeFileHandle LedgerFile, string Trial) : ChildRequest;
 
     /// <summary>Returns the pictures of the latest validation. Only shard 0 has any.</summary>
     public sealed record ReadPictures : ChildRequest<List<ValidationPicture>>;

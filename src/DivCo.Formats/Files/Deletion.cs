@@ -139,7 +139,7 @@ public static partial class Deletion
               | trials (/\d+ (
                     /(metrics|skips)\.jsonl
                   | /deleted
-                  | /steps-[0-9a-f]{16}
+                  | /(steps|files)-[0-9a-f]{16}
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png)?
                   | /checkpoints (

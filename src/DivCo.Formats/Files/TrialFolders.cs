@@ -42,10 +42,15 @@ public readonly record struct TrialFolders(string Root)
 
     public string GetLog(string server) => Path.Combine(Logs, server + LogEnding);
 
-    /// <summary>Returns the file in which a loop's shards count their steps. Edited code counts anew, because it may write other files.</summary>
-    /// <param name="code">The name of the file with the loop's code.</param>
-    public string GetStepCounts(string code) =>
-        Path.Combine(Root, $"steps-{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(code)))[..16]}");
+    /// <summary>Returns the file in which a loop's shards count their steps. Stored trials have one for each upload of their code, and the newest counts.</summary>
+    public string FindStepCounts() =>
+        List("steps-*").MaxBy(File.GetLastWriteTimeUtc) ?? Path.Combine(Root, $"steps-{Hash("")}");
+
+    /// <summary>Returns the file in which a loop lists its outputs: see <c>divco/_child/files/ledger.py</c>.</summary>
+    /// <param name="call">The loop's name, its arguments and its seed, by which a check finds the file without knowing the sweep.</param>
+    public string GetLedger(string call) => Path.Combine(Root, $"files-{Hash(call)}");
+
+    public string[] ListLedgers() => List("files-*");
 
     /// <summary>Checks the trial's folder before it's used, see <see cref="SweepFolder.CheckLinks"/>.</summary>
     /// <inheritdoc cref="SweepFolder.CheckLinks" path="/exception"/>
@@ -58,4 +63,9 @@ public readonly record struct TrialFolders(string Root)
         where step >= 0
         orderby step
         select (step, path);
+
+    private static string Hash(string text) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)))[..16];
+
+    private string[] List(string pattern) => Directory.Exists(Root) ? Directory.GetFiles(Root, pattern) : [];
 }

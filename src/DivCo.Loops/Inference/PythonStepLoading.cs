@@ -30,6 +30,7 @@ public static class PythonStepLoading
         var loading = new
         {
             Expect = SweepReads.Read(config.Step.Sweep).CreateRequest(config.Step.Trust, config.Step.Sweep?.Root),
+            Files = Ledgers.CreateRequest(config, checkpoint),
             Open = PythonStep.CreateRequest(config, bundle, ChildDevice.Cpu, workers: null) with
             {
                 ReadsData = false,

@@ -34,7 +34,7 @@ internal sealed class PythonState : IDisposable
                 Group.CallEach(new SetupRole.Configure());
             }
 
-            Python.CountSteps();
+            Python.CountSteps(config);
             var isOnGpu = host.Gpu is not null;
             Tensors = new(Python, Copies, sharesCopies: isOnGpu, IsSharded);
             Audits = new(Python, Tensors, config, isAudited: config.Step!.IsExact && host.Recording is null);

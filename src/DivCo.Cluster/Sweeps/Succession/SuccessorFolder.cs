@@ -117,6 +117,7 @@ internal sealed class SuccessorFolder(
         if (linked.Count > 0)
         {
             await CopyHistory(trial, MeasuresAlike(before, now));
+            CopyLedgers(trial.Index, repeatsSteps: !HasChanged && linked.Count == found.Count);
         }
 
         var warning =
@@ -195,6 +196,22 @@ internal sealed class SuccessorFolder(
 
     private bool MeasuresAlike(TrialSpec before, TrialSpec now) =>
         !HasChanged && (before.Evaluation is null || before.Evaluation.Equals(now.Evaluation));
+
+    /// <summary>Copies the lists of a loop's outputs, so that its next setup doesn't trip over those.</summary>
+    /// <param name="repeatsSteps">True if the steps after the last checkpoint will write what they have written before.</param>
+    private void CopyLedgers(int trial, bool repeatsSteps)
+    {
+        if (repeatsSteps && folder.GetTrial(trial).FindStepCounts() is var counts && File.Exists(counts))
+        {
+            File.Copy(folder.Resolve(counts), _draft.GetTrial(trial).FindStepCounts());
+        }
+
+        foreach (var path in folder.GetTrial(trial).ListLedgers())
+        {
+            var copy = Path.Combine(_draft.GetTrial(trial).Root, Path.GetFileName(path));
+            AtomicFile.Write(copy, File.ReadAllText(folder.Resolve(path)) + (HasChanged ? "\nedited\n" : ""));
+        }
+    }
 
     /// <summary>Copies the losses and the skips.</summary>
     /// <param name="withResults">True to also copy the metrics and pictures of the steps that a built-in task won't measure again. A loop keeps all.</param>

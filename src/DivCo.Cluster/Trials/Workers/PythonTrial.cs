@@ -122,7 +122,9 @@ internal sealed class PythonTrial(
             Warned = warning => Deliver(Grain.ReportWarning(warning)),
             Occupy = () => Owner.Gpu?.Children.Add(),
             Copies = _copies,
-            OpenStepCounts = () => TryOpenStepCounts(id, config),
+            FileUse = FileUse.Trial,
+            Trial = Options.Layout.GetTrial(id),
+            OpenTrialFile = path => TryOpenTrialFile(id, path),
         };
         var worker = new LoopWorker(id, Options.Layout.GetSweep(id.Sweep), Ticket.GetClaim(Options), Time, Log)
         {
@@ -144,13 +146,12 @@ internal sealed class PythonTrial(
         return loop.Replica;
     }
 
-    /// <summary>The counts lie beside the checkpoints, so every run that continues from those finds them, and no new training does.</summary>
-    private SafeFileHandle? TryOpenStepCounts(TrialId id, TrainingConfig config)
+    /// <summary>The files lie beside the checkpoints, so every run that continues from those finds them, and no new training does.</summary>
+    private SafeFileHandle? TryOpenTrialFile(TrialId id, string path)
     {
         SafeFileHandle? file = null;
         try
         {
-            var path = Options.Layout.GetTrial(id).GetStepCounts(Path.GetFileName(config.Step!.File));
             Ticket.GetClaim(Options)?.Write(FolderBounds.Resolve(Options.Layout.GetSweep(id.Sweep).Root, path), Open);
             return file;
         }
@@ -159,10 +160,10 @@ internal sealed class PythonTrial(
             return null;
         }
 
-        void Open(string path)
+        void Open(string resolved)
         {
-            Directory.CreateDirectory(Path.GetDirectoryName(path)!);
-            file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
+            Directory.CreateDirectory(Path.GetDirectoryName(resolved)!);
+            file = File.OpenHandle(resolved, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
         }
     }
 

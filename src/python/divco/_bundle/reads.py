@@ -122,6 +122,10 @@ class Reads:
             name = self._name(path)
             self._declared.append({"kind": "declared", "name": name, "digest": digest, "text": None, "seconds": None})
 
+    def release_stored(self, check: Callable[[str, bool], None], written: Iterable[str]) -> None:
+        """See `StoredFiles.release`."""
+        self._copies.release(check, written)
+
     def list_all(self) -> list[messages.StepRead]:
         return [*self._files.values(), *self._declared, *self._variables.values()]
 
@@ -336,7 +340,7 @@ def _notify(owner: object, name: str, note: Callable[..., None]) -> contextlib.A
 
     @functools.wraps(function)
     def call(*arguments: Any, **options: Any) -> Any:
-        if not torch.compiler.is_dynamo_compiling():
+        if not torch.compiler.is_dynamo_compiling() and not audit_events.thread.is_paused:
             note(*arguments)
         return function(*arguments, **options)
 

@@ -21,7 +21,9 @@ _LIBRARY_FOLDERS = {"site-packages", "dist-packages", ".cache"}
 _WATCHING_MODULES = (
     "divco._bundle.reads",
     "divco._bundle.command_line",
-    "divco._child.files.opening",
+    "divco._child.files.activities",
+    "divco._child.files.events",
+    "divco._child.files.hooks",
     "divco._core.audit_events",
 )
 _CACHE_VARIABLES = ("HF_HOME", "HF_MODULES_CACHE", "TORCH_HOME", "TORCHINDUCTOR_CACHE_DIR", "XDG_CACHE_HOME")

@@ -1,4 +1,4 @@
-"""Gives a step private copies of the files that its sweep stores, so that it never changes those of the user."""
+"""Gives a step private copies of the files that its sweep stores, so that its setup never changes the real ones."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ import errno
 import functools
 import io
 import os
+import pathlib
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from divco._core import audit_events
@@ -38,7 +39,9 @@ class StoredFiles:
     """
 
     def __init__(self, find_text: Callable[[str], str | None]):
-        self._find_text = find_text
+        self._find_stored = find_text
+        self._released: set[str] = set()
+        self._check: Callable[[str, bool], None] | None = None
         self._copies: dict[str, str] = {}
         self._folder: tempfile.TemporaryDirectory[str] | None = None
 
@@ -57,12 +60,24 @@ class StoredFiles:
         for name in _MOVES:
             _wrap(os, name, self._move)
 
+    def release(self, check: Callable[[str, bool], None], written: Iterable[str]) -> None:
+        """Lets all further writes reach the real files.
+
+        Args:
+            check: Gets each path before its first write, and True if that loses nothing which the step hasn't seen.
+            written: The paths that earlier steps have written.
+        """
+        self._check = check
+        for path in written:
+            self._released.add(path)
+            self._copies.pop(path, None)
+
     def is_copy(self, path: str) -> bool:
         return path in self._copies.values()
 
     def locate(self, file: Any, creates: bool) -> Any:
         """Returns the path of a file's copy, or `file` itself if it has none."""
-        if _active is not self or not (creates or self._copies):
+        if _active is not self or audit_events.thread.is_paused or not (creates or self._copies):
             return file
         path = _resolve(file)
         if creates and path not in self._copies and (text := self._find_text(path)) is not None:
@@ -78,7 +93,15 @@ class StoredFiles:
             advice = "the sweep stores this file, so your code may only change a copy; write it with open()"
             raise PermissionError(errno.EACCES, advice, file)
 
-    def _divert(self, file: Any) -> Any:
+    def _find_text(self, path: str) -> str | None:
+        return None if path in self._released else self._find_stored(path)
+
+    def _divert(self, file: Any, is_append: bool = False) -> Any:
+        if self._check and not audit_events.thread.is_paused and (text := self._find_text(_resolve(file))) is not None:
+            with audit_events.pausing():
+                real = pathlib.Path(_resolve(file))
+                self._check(str(real), is_append or not real.is_file() or real.read_bytes() == text.encode())
+            self.release(self._check, [str(real)])
         copy = self.locate(file, creates=True)
         if copy is not file:
             _mention(os.fsdecode(file))
@@ -86,7 +109,7 @@ class StoredFiles:
 
     def _open(self, function: Callable[..., Any], file: Any, mode: str = "r", *more: Any, **options: Any) -> Any:
         if not set(mode) <= set("rbt"):
-            return function(self._divert(file), mode, *more, **options)
+            return function(self._divert(file, is_append="a" in mode), mode, *more, **options)
         if (copy := self.locate(file, creates=False)) is not file:
             options["opener"] = lambda _, flags: os.open(copy, flags)  # the open file keeps its name
         return function(file, mode, *more, **options)

@@ -15,6 +15,7 @@ import select
 import signal
 import site
 import sys
+import traceback
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -83,8 +84,13 @@ def run_child(socket: int) -> None:
         take_gpu(int(os.environ.pop("DIVCO_OWN_GPU", "0")))
         progress.listen(functools.partial(channel.report_progress, connection))
         worker = create_worker(functools.partial(channel.announce, connection))
-        with keep_visible_gpus(report_ignored_gpus):
+        with keep_visible_gpus(report_ignored_gpus), contextlib.suppress(ConnectionError):
             channel.serve(connection, worker, worker.explain)
+        try:
+            worker.end()
+        except Exception:
+            traceback.print_exc()
+        os._exit(0)  # taking PyTorch apart is slow and noisy
 
 
 @functools.cache

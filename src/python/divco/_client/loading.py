@@ -70,6 +70,7 @@ class _Loader(LocalWorker):
         outline = loading["outline"]
         with keeping_whole(self._redirection.device), self.cleanup:
             self.expect(**loading["expect"])
+            self.expect_files(**loading["files"])
             self.open(**loading["open"] | {"bundle_file": self._open_file(loading["bundle"])})
             module = self.step.module
             described = outline["attributes"]

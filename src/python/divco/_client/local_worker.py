@@ -15,7 +15,7 @@ import torch
 import torch._dynamo
 
 from divco._bundle import bundle, stored_files
-from divco._child.files import sparing
+from divco._child.files import hooks
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
 from divco._child.training.generators import Generators
@@ -33,7 +33,6 @@ _ATTRIBUTES = [
     (torch.fx.experimental._config, "use_duck_shape"),
     (importlib.machinery.SourceFileLoader, "get_code"),
     *stored_files.REPLACED,
-    *sparing.REPLACED,
     (sys, "stdout"),
     (sys, "stderr"),
 ]
@@ -50,7 +49,7 @@ class LocalWorker(Worker):
     def __init__(self, using: Any = None):
         super().__init__()
         self._using = using
-        self.spare_files()
+        self.expect_files(use="visit", ledgers=[], trial=None)
 
     def _create_device(self, name: messages.ChildDevice) -> Device:
         self.cleanup.enter_context(preserve_process(name))
@@ -137,6 +136,7 @@ def preserve_process(device: str) -> Iterator[None]:
         stack.callback(_refill, sys.meta_path, list(sys.meta_path))
         stack.enter_context(mock.patch.dict(os.environ))
         stack.callback(process_group.uninstall)
+        stack.callback(hooks.uninstall)
         yield
 
 

@@ -32,6 +32,8 @@ Name = Literal[
     "configure",
     "describe_python",
     "expect",
+    "expect_files",
+    "inspect_setup",
     "join",
     "list_late_reads",
     "list_reads",
@@ -41,7 +43,6 @@ Name = Literal[
     "open_metric",
     "pack",
     "read_again",
-    "spare_files",
     "test_gpu",
     "check_finite",
     "compare_state",
@@ -305,6 +306,7 @@ class ObservedStep(TypedDict):
 Precision = Literal["tf32", "float32", "bf16"]
 
 
+FileUse = Literal["trial", "check", "visit"]
 ChildDevice = Literal["cpu", "cuda"]
 
 
@@ -340,6 +342,10 @@ class PythonStepDefinition(TypedDict):
     chooses_gpu_by_rank: bool
 
 
+class InspectedSetup(TypedDict):
+    may_become_first: bool
+
+
 class PackedCode(TypedDict):
     value: str | None
     error: str | None
@@ -353,6 +359,10 @@ class SetupRole(Protocol):
     def describe_python(self, *, gpus: int) -> StepPython: ...
 
     def expect(self, *, reads: list[StepRead], results: str | None, refusals: dict[str, str]) -> None: ...
+
+    def expect_files(self, *, use: FileUse, ledgers: list[str], trial: str | None) -> None: ...
+
+    def inspect_setup(self) -> InspectedSetup: ...
 
     def join(self, *, window_file: File, shard: int, shards: int, shares_device: bool) -> None: ...
 
@@ -398,8 +408,6 @@ class SetupRole(Protocol):
     ) -> PackedCode: ...
 
     def read_again(self, *, bundle_file: File) -> list[str]: ...
-
-    def spare_files(self) -> None: ...
 
     def test_gpu(self) -> None: ...
 
@@ -487,7 +495,7 @@ class TrainedSteps(TypedDict):
 class TrainingRole(Protocol):
     def close_route(self) -> None: ...
 
-    def count_steps(self, *, file: File) -> None: ...
+    def count_steps(self, *, file: File, ledger_file: File, trial: str) -> None: ...
 
     def open_route(self, *, membership: RouteMembership) -> None: ...
 
@@ -541,6 +549,8 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "configure": lambda child: child.configure,
     "describe_python": lambda child: child.describe_python,
     "expect": lambda child: child.expect,
+    "expect_files": lambda child: child.expect_files,
+    "inspect_setup": lambda child: child.inspect_setup,
     "join": lambda child: child.join,
     "list_late_reads": lambda child: child.list_late_reads,
     "list_reads": lambda child: child.list_reads,
@@ -550,7 +560,6 @@ HANDLERS: dict[Name, Callable[[Child], Callable[..., object]]] = {
     "open_metric": lambda child: child.open_metric,
     "pack": lambda child: child.pack,
     "read_again": lambda child: child.read_again,
-    "spare_files": lambda child: child.spare_files,
     "test_gpu": lambda child: child.test_gpu,
     "check_finite": lambda child: child.state.check_finite,
     "compare_state": lambda child: child.state.compare_state,

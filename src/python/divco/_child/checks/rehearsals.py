@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from torch import Tensor
 
 from divco._child.data.batch_values import checksum_batch
-from divco._child.files.sparing import sparing_files
+from divco._child.files.trial_files import TrialFiles
 from divco._child.stepping.runner import Runner
 from divco._child.training.results import Record
 from divco._core import messages, tensors
@@ -32,17 +32,27 @@ Observe = Callable[[Record], None]
 class Rehearsals:
     """Runs the step's code without a trace in the training."""
 
-    def __init__(self, training: Runner, state: State):
+    def __init__(self, training: Runner, state: State, files: TrialFiles):
+        self.files = files
         self.training = training
         self.state = state
         self._originals: dict[str, TensorCopy] = {}
         """Host copies of the untrained weights that the step may change, but hasn't, such as the base of a LoRA."""
 
     @contextlib.contextmanager
+    def undoing(self, savepoint: Savepoint) -> Iterator[None]:
+        """Surrounds an extra call. The savepoint comes back first, which closes the files that the call has opened."""
+        with self.files.undoing():
+            try:
+                yield
+            finally:
+                savepoint.restore()
+
+    @contextlib.contextmanager
     def experiment(self) -> Iterator[None]:
         """Undoes and mutes a block that runs the user's code."""
         savepoint = self.save()
-        with undoing(savepoint), contextlib.redirect_stdout(MutedOutput()):
+        with self.undoing(savepoint), contextlib.redirect_stdout(MutedOutput()):
             yield
 
     def rehearse(
@@ -55,7 +65,7 @@ class Rehearsals:
             observe: Runs after the step.
             prepare: Runs before the step.
         """
-        with muting(), undoing(self.save()):
+        with muting(), self.undoing(self.save()):
             proof, _ = self.run(step, observe, prepare)
         return proof
 
@@ -102,16 +112,6 @@ class Rehearsals:
         """Copies each of `_originals` only for the first rehearsal, and drops those that the training has changed."""
         unchanged = self.list_originals().items()
         self._originals = {name: self._originals.get(name) or TensorCopy(weight) for name, weight in unchanged}
-
-
-@contextlib.contextmanager
-def undoing(savepoint: Savepoint) -> Iterator[None]:
-    """Surrounds an extra call. The savepoint comes back first, which closes the files that the call has opened."""
-    with sparing_files():
-        try:
-            yield
-        finally:
-            savepoint.restore()
 
 
 class MutedOutput(io.TextIOBase):

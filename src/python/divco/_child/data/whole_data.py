@@ -27,8 +27,7 @@ from divco._child.data.examples import Reader, Task
 from divco._child.data.planning import list_ranked
 from divco._child.data.samples import Samples
 from divco._child.data.source import is_indexed
-from divco._child.files import journal
-from divco._child.files.sparing import sparing_files
+from divco._child.files.scope import discarding
 from divco._child.process import forks
 from divco._core import messages
 from divco._state import objects
@@ -171,7 +170,7 @@ def _run_in_fork(readers: dict[str, Callable[[], str]]) -> dict[str, str | None]
 def _answer(readers: dict[str, Callable[[], str]], sender: Connection) -> None:
     torch.set_num_threads(1)
     forks.renew_pools()
-    with open(os.devnull, "w") as nothing, contextlib.redirect_stdout(nothing), sparing_files(journal.VISIT):
+    with open(os.devnull, "w") as nothing, contextlib.redirect_stdout(nothing), discarding():
         for name, read in readers.items():
             with contextlib.suppress(Exception):  # the training reports a bad example
                 sender.send_bytes(f"{name}={read()}".encode())

@@ -1,1 +1,1 @@
-"""Keeps the extra calls and the repeated setups of a training out of the user's files."""
+"""Keeps the user's files as one run of their script would leave them. Start at `trial_files.py`."""

@@ -1,78 +1,104 @@
-"""Points open files at other files on disk, without the user's code noticing."""
+"""The files that the user's code keeps open for writing."""
 
 import contextlib
 import fcntl
 import gc
-import io
 import os
 import weakref
 from collections.abc import Callable, Iterator
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 
 _STANDARD_FILES = 3
 
-_texts: dict[tuple[int, int], list[weakref.ref[io.TextIOWrapper]]] = {}
-"""The text files for each number and inode. Finding them takes a search of all objects."""
 
-copies: set[str] = set()
-"""The names in /proc of the private copies that stand in for the user's files."""
-
-
-def point(file: IO[Any], path: str) -> None:
-    """Makes an open file append to a path, unless it's that file already."""
-    with contextlib.suppress(OSError, ValueError):  # it may be closed
-        file.flush()
-        if not os.path.lexists(path) or not os.path.samestat(os.fstat(file.fileno()), os.stat(path)):
-            os.makedirs(os.path.dirname(path), exist_ok=True)
-            other = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o666)
-            os.dup2(other, file.fileno(), inheritable=False)
-            os.close(other)
+class Handle(NamedTuple):
+    file: IO[Any]
+    path: str
+    is_text: bool
 
 
-@contextlib.contextmanager
-def muting_logs(is_users: Callable[[str], bool]) -> Iterator[None]:
-    """Drops what a block writes to the text files that are open already, such as a log from the setup.
+class Handles:
+    """The open files of one worker.
 
-    It leaves other files alone, because the writer of a database or an archive remembers what it has written.
+    Attributes:
+        data: The stamps of the files that are open for writing, but count as inputs. Nothing could undo their change.
     """
-    with contextlib.ExitStack() as stack:
-        for file in _list_logs(is_users):
-            with contextlib.suppress(OSError, ValueError):
-                file.flush()
-                number = file.fileno()
-                original = os.dup(number)
-                stack.callback(_restore, file, original)
-                with open(os.devnull, "wb") as nothing:
-                    os.dup2(nothing.fileno(), number, inheritable=False)
-        yield
+
+    def __init__(self) -> None:
+        self.data: dict[str, str] = {}
+        self._earlier = set(_list_written())
+        self._opened: dict[int, tuple[weakref.ref[IO[Any]], str, bool]] = {}
+
+    def add(self, file: IO[Any], path: str, is_text: bool) -> None:
+        self._opened[id(file)] = (weakref.ref(file), path, is_text)
+
+    def mark_as_text(self, file: object) -> None:
+        if known := self._opened.get(id(file)):
+            self._opened[id(file)] = (known[0], known[1], True)
+
+    def flush(self) -> list[Handle]:
+        """Returns the files that are still open."""
+        found = []
+        for key, (reference, path, is_text) in list(self._opened.items()):
+            file = reference()
+            with contextlib.suppress(OSError, ValueError):  # it may be closed
+                if file is not None:
+                    file.flush()
+                    found.append(Handle(file, path, is_text))
+                    continue
+            self._opened.pop(key, None)
+        return found
+
+    def list_logs(self) -> list[Handle]:
+        return [handle for handle in self.flush() if handle.is_text]
+
+    @contextlib.contextmanager
+    def muting(self, select: Callable[[str], bool]) -> Iterator[None]:
+        """Drops what a block writes to some text files that are open already, such as a log from the setup.
+
+        It leaves other files alone, because the writer of a database or an archive remembers what it has written.
+        """
+        with contextlib.ExitStack() as stack:
+            for file, path, _ in self.list_logs():
+                if select(path):
+                    stack.callback(_swap, file, os.dup(file.fileno()))
+                    _swap(file, os.open(os.devnull, os.O_RDWR))
+            yield
+
+    def point(self, handle: Handle) -> None:
+        """Makes an open file continue at the end of the real one."""
+        file, path = handle.file, os.path.realpath(handle.path)
+        flags = fcntl.fcntl(file, fcntl.F_GETFL) & (os.O_ACCMODE | os.O_APPEND)
+        with contextlib.suppress(OSError, ValueError):  # a step may have deleted it
+            _swap(file, os.open(path, flags))
+            file.seek(0, os.SEEK_END)
+            self.add(file, path, handle.is_text)
+
+    def list_binary(self, select: Callable[[str], bool]) -> list[str]:
+        """Returns some paths that are open or mapped for writing, other than as text files or by TensorBoard."""
+        texts = {handle.file.fileno() for handle in self.list_logs()}
+
+        def search() -> list[str]:
+            later = [one for one in _list_written() if one not in self._earlier]
+            held = [path for number, path in later if number not in texts and "tfevents" not in path]
+            return [path for path in held if os.path.isfile(path) and select(path)]
+
+        if not search():
+            return []
+        gc.collect()  # they may only be garbage
+        return search()
 
 
-def _restore(file: IO[Any], original: int) -> None:
-    with contextlib.suppress(OSError, ValueError):  # the block may have closed it
+def _swap(file: IO[Any], other: int) -> None:
+    """Puts another open file below a file object, and closes its number."""
+    with contextlib.suppress(OSError, ValueError):  # the user may have closed it
         file.flush()
-        os.dup2(original, file.fileno(), inheritable=False)
-    os.close(original)
+        os.dup2(other, file.fileno(), inheritable=False)
+    os.close(other)
 
 
-def _list_logs(is_users: Callable[[str], bool]) -> list[io.TextIOWrapper]:
-    keys = []
+def _list_written() -> Iterator[tuple[int, str]]:
     for number in map(int, os.listdir("/proc/self/fd")):
         with contextlib.suppress(OSError):
-            path = os.readlink(f"/proc/self/fd/{number}")
-            is_written = fcntl.fcntl(number, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY
-            is_log = path in copies or (os.path.isfile(path) and is_users(path))
-            if number >= _STANDARD_FILES and is_written and is_log:
-                keys.append((number, os.fstat(number).st_ino))
-
-    if any(key not in _texts or not all(_is_plain(one()) for one in _texts[key]) for key in keys):
-        found = [one for one in gc.get_objects() if type(one) is io.TextIOWrapper and _is_plain(one)]
-        _texts.clear()
-        _texts.update({key: [weakref.ref(one) for one in found if one.fileno() == key[0]] for key in keys})
-    return [file for key in keys for reference in _texts[key] if (file := reference())]
-
-
-def _is_plain(file: Any) -> bool:
-    with contextlib.suppress(ValueError, AttributeError):  # it may be detached, or have no file on disk
-        is_buffered = type(file.buffer) in (io.BufferedWriter, io.BufferedRandom)
-        return is_buffered and type(file.buffer.raw) is io.FileIO and not file.closed
-    return False
+            if number >= _STANDARD_FILES and fcntl.fcntl(number, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY:
+                yield number, os.readlink(f"/proc/self/fd/{number}")

@@ -1,329 +1,312 @@
-"""The record on disk from which any process can undo a block's changes to the user's files.
+"""Undoes changes of the user's files. One form serves an extra call, a setup, and the steps since a checkpoint.
 
-Each journal is a folder below the project's `.divco-spared`:
-
-    files/PATH   a second name of each file that the block has replaced or deleted, so no content is copied
-    new/HASH     the path of each file or folder that the block has created
-    running-ID   one for each process that hasn't ended its block without a failure
-    members      locked by the processes that use the journal
-    janitors     locked by their janitors
-
-A janitor runs this file as a script. It waits until its process has ended, and then undoes the journal. So this file
-may only import Python's own modules.
+An undo needs two proofs for each path. No other trial has written it since, or it stays as it is. And it's still as
+the journal has sealed it after its own write, or its present version is put aside first.
 """
 
 import contextlib
+import dataclasses
+import enum
 import fcntl
-import glob
-import hashlib
+import filecmp
+import json
 import os
 import shutil
-import subprocess
-import sys
-import tempfile
-import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
-FOLDER = ".divco-spared"
+from divco._child.files import paths
+from divco._child.files.store import SHARED, Store, try_lock, unlock
 
-SETUP = "setup"
-"""The kind of a journal whose setup may still turn out to be the real one."""
+MOST_COPIED_BYTES = 1 << 20
+"""A larger file gets a second name instead, and its path a new file."""
 
-CALL = "call"
-"""The kind for a rehearsal. After a failure, its new files stay, because they may explain it."""
+_linked: set[int] = set()
+"""The inodes to which the journals of this process have given a second name."""
 
-VISIT = "visit"
-"""The kind for a process that only repeats what a trial has done. Its new files always go."""
 
-REPEAT = "repeat"
-"""The kind for the steps that a trial runs again after a failure. Their new files stay."""
+class Change(enum.Enum):
+    APPEND = enum.auto()
+    EDIT = enum.auto()
+    REPLACE = enum.auto()  # the file is emptied first
+    UNLINK = enum.auto()  # only the name changes
+    ANY = enum.auto()  # a program may do anything, or nothing
+    ANY_NAME = enum.auto()  # the same, but there is only room to undo a change of the name
 
-_LOCK_SECONDS = 5
-_EXIT_SECONDS = 1
+
+@dataclasses.dataclass
+class Entry:
+    """The first change of a path. Its earlier content lies beside the log, unless it has only grown.
+
+    Attributes:
+        before, after: Its stamps. `after` is None until the write is sealed.
+        writer, previous: Its writer in the store since the change, and before it.
+    """
+
+    path: str
+    before: str
+    after: str | None
+    writer: str
+    previous: str
+    inode: int | None = None
 
 
 class Journal:
-    """One process's share of a journal. It only exists on disk between `join` and `close`.
+    """A folder in the store with a log of entries. The shards of a trial share it.
 
     Args:
-        token: The shards of a trial have the same one, and so share their journals.
+        trial: The start of all names under which the trial writes.
+        writer: The name under which this journal writes.
+        is_lasting: True for steps. Any other journal is undone once no living process has joined it.
     """
 
-    def __init__(self, project: str, kind: str, token: str):
-        self._project = project
-        self._kind = kind
-        self._folder = f"{project}/{FOLDER}/{kind}-{token}"
-        self._name = f"running-{os.urandom(8).hex()}"
+    def __init__(self, store: Store, name: str, trial: str = "", writer: str = "", is_lasting: bool = False):
+        self.store = store
+        self._name = name
+        self._is_lasting = is_lasting
+        self._trial = trial
+        self._writer = writer or trial
+        self._folder = f"{store.folder}/{name}"
+        self._entries: dict[str, Entry] = {}
+        self._read_bytes = 0
         self._membership: int | None = None
-        self._janitor: subprocess.Popen[bytes] | None = None
 
-    def join(self) -> None:
-        """Keeps the other shards from undoing the journal before this one has closed it."""
-        if self._membership is not None:
-            return
-        with _locking(self._project):
-            try:
-                os.makedirs(self._folder, exist_ok=True)
-            except OSError:  # the project may be read-only
-                self._folder = tempfile.mkdtemp(prefix=f"{self._kind}-")
-            self._membership = _share(f"{self._folder}/members")
-            os.mkdir(f"{self._folder}/{self._name}")
+    def note(self, path: str, change: Change) -> None:
+        """Call it before a change."""
+        with self._editing():
+            now = paths.stamp(path)
+            found = self.store.read_writer(path)
+            entry = self._entries.get(path)
+            is_continued = entry is not None and entry.writer == found
+            writer = found if change in (Change.ANY, Change.ANY_NAME) else self._writer
+            if change is Change.APPEND and now:
+                has_gap = entry is not None and entry.after not in (None, now)
+                writer = SHARED if has_gap or not found.startswith(self._trial) else writer
+            if entry is None or not is_continued:
+                entry = Entry(path, now, None, writer, found, _read_inode(path))
+                _remove(self._name_kept(path))
+            if entry.before and now and change is not Change.APPEND:
+                self._keep(path, change)
+            self._add(dataclasses.replace(entry, after=None, writer=writer))
+            if writer != found:
+                self.store.set_writer(path, writer)
+            if change in (Change.EDIT, Change.REPLACE):
+                _separate(path, has_content=change is Change.EDIT)
+
+    def share(self, folder: str) -> None:
+        """Keeps another trial from removing its new folder, which this one needs too."""
+        found = self.store.read_writer(folder)
+        if found not in ("", SHARED) and not found.startswith(self._trial):
+            with self.store.locking():
+                self.store.set_writer(folder, SHARED)
 
     def has(self, path: str) -> bool:
-        """Returns True if a path is no longer the real one, for this journal or another of its kind."""
-        rivals = {self._folder, *_list_journals(self._project, self._kind)}
-        return any(os.path.lexists(_name_mark(one, path)) or _has_file(one, path) for one in rivals)
+        return path in self._entries
 
-    def is_new_elsewhere(self, path: str) -> bool:
-        return any(os.path.lexists(_name_mark(one, path)) for one in _list_journals(self._project, self._kind))
+    def seal(self, stamps: dict[str, str]) -> None:
+        """Call it after the changes, with the stamps that they have left."""
+        with self._editing():
+            for path, stamp in stamps.items():
+                if (entry := self._entries.get(path)) is None:
+                    continue
+                self._add(dataclasses.replace(entry, after=stamp))
 
-    def keep(self, path: str, is_copied: bool = False) -> None:
-        """Saves a file, a link or a folder without its content. Leaves it to the journal that has had it first."""
-        self._prepare()
-        with _locking(self._project):
-            if self.has(path):
-                return
-            kept = f"{self._folder}/files{path}"
-            os.makedirs(kept if _is_folder(path) else os.path.dirname(kept), exist_ok=True)
-            if not _is_folder(path) and (is_copied or not _try_link(path, kept)):
-                copy_file(path, kept)
+    def claim(self, path: str) -> bool:
+        """Takes a change after `Change.ANY` for this journal's own. Returns False if another trial may have made it."""
+        with self._editing():
+            found = self.store.read_writer(path)
+            entry = self._entries.get(path)
+            is_foreign = bool(found) and not found.startswith(self._trial) and os.path.lexists(path)
+            if entry is None or entry.writer != found or is_foreign:
+                return False
+            self._add(dataclasses.replace(entry, writer=self._writer))
+            self.store.set_writer(path, self._writer)
+            return True
 
-    def mark(self, path: str) -> None:
-        """Notes that a path is about to be created, unless it's in place of one that the journal has kept."""
-        self._prepare()
-        if not os.path.lexists(f"{self._folder}/files{path}"):
-            os.makedirs(f"{self._folder}/new", exist_ok=True)
-            with contextlib.suppress(FileExistsError):
-                os.symlink(path, _name_mark(self._folder, path))
+    def adopt(self, path: str) -> bool:
+        """Notes a new path that nobody has announced. Returns False if another trial has written it."""
+        with self._editing():
+            found = self.store.read_writer(path)
+            if found and not found.startswith(self._trial):
+                return False
+            entry = self._entries.get(path) or Entry(path, "", None, found, found)
+            self._add(dataclasses.replace(entry, after=paths.stamp(path), writer=self._writer))
+            self.store.set_writer(path, self._writer)
+            return True
 
-    def release(self, path: str) -> None:
-        """Lets the present form of a path stay."""
-        if self._membership is not None:
-            for entry in (_name_mark(self._folder, path), f"{self._folder}/files{path}"):
-                with contextlib.suppress(OSError):
-                    os.remove(entry)
+    def undo(self, select: Callable[[Entry], bool] = lambda _: True) -> list[str]:
+        """Brings back some paths, and drops their entries. Returns those that it could. After a kill, it can go on."""
+        if not os.path.isdir(self._folder):
+            return []
+        with self._editing():
+            return self._undo([entry for entry in self._entries.values() if select(entry)])
 
-    def close(self, restores: bool, removes: bool) -> None:
-        """Ends the journal. That of a rehearsal lasts until its last shard has ended, which may still read the files.
+    def release(self, select: Callable[[Entry], bool]) -> None:
+        """Lets the changes of some paths stay."""
+        if os.path.isdir(self._folder):
+            with self._editing():
+                self._drop([entry for entry in self._entries.values() if select(entry)])
 
-        Args:
-            restores: True to put back the files that were replaced or deleted.
-            removes: True to remove the new ones, unless another shard has failed.
-        """
-        if self._membership is None:
+    def join(self) -> None:
+        """Keeps all other processes from undoing the journal, as long as this one lives and hasn't left it."""
+        with self.store.locking():
+            self._join()
+
+    def leave(self) -> None:
+        """Undoes and deletes the journal, unless another process has joined it, and so may still need its files."""
+        if self._membership is None and not os.path.isdir(self._folder):
             return
-        with _locking(self._project):
-            _unshare(self._membership)
-            self._membership = None
-            if removes:
-                shutil.rmtree(f"{self._folder}/{self._name}", ignore_errors=True)
-            if self._kind == SETUP:
-                _undo(self._folder, restores, removes)
-            elif not _is_locked(f"{self._folder}/members"):
-                _undo(self._folder, restores, removes=not glob.glob(f"{glob.escape(self._folder)}/running-*"))
-        if self._janitor:
-            with self._janitor:
-                self._janitor.kill()
-            self._janitor = None
+        with self._editing():
+            if self._membership is not None:
+                unlock(self._membership)
+                self._membership = None
+            with open(f"{self._folder}/members", "ab") as members:
+                is_last = try_lock(members.fileno(), fcntl.LOCK_EX)
+            if is_last:
+                self._undo(list(self._entries.values()))
+                self.store.delete(self._name)
 
-    def _prepare(self) -> None:
-        self.join()
-        if self._janitor is None:
-            lock = _share(f"{self._folder}/janitors")
-            with contextlib.suppress(OSError):  # the next process then rescues the files
-                self._janitor = subprocess.Popen(
-                    [sys.executable, "-I", "-S", __file__, self._project, self._folder],
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.DEVNULL,
-                    stderr=subprocess.DEVNULL,
-                    pass_fds=[lock],
-                    start_new_session=True,
-                )
-            os.close(lock)
+    @contextlib.contextmanager
+    def _editing(self) -> Iterator[None]:
+        """Takes the lock, and reads the entries that other processes have added."""
+        with self.store.locking(), open(f"{self.store.create(self._name)}/log", "a+b") as self._log:
+            self._log.seek(self._read_bytes)
+            for line in self._log:
+                with contextlib.suppress(ValueError):  # a kill has cut it short
+                    name, *fields = json.loads(line)
+                    self._apply(self.store.expand(name), fields)
+            yield
+            self._read_bytes = self._log.seek(0, os.SEEK_END)
 
+    def _join(self) -> None:
+        if self._membership is None and not self._is_lasting:
+            self._membership = os.open(f"{self.store.create(self._name)}/members", os.O_RDWR | os.O_CREAT, 0o600)
+            try_lock(self._membership, fcntl.LOCK_SH)
 
-def claim(project: str, path: str) -> None:
-    """Takes a path out of all journals, because a real step is about to write to it. So no block undoes that write."""
-    if not os.path.isdir(f"{project}/{FOLDER}"):
-        return
-    with _locking(project):
-        for folder in _list_journals(project):
-            with contextlib.suppress(OSError):
-                if _has_file(folder, path):
-                    _put_back(f"{folder}/files{path}", path)
-                os.remove(_name_mark(folder, path))
-                if _read_kind(folder) != SETUP and not _is_folder(path):
-                    os.remove(path)
-            for parent in _list_parents(path):
-                with contextlib.suppress(OSError):
-                    os.remove(_name_mark(folder, parent))
+    def _apply(self, path: str, fields: list[Any]) -> None:
+        if fields:
+            self._entries[path] = Entry(path, *fields)
+        else:
+            self._entries.pop(path, None)
 
+    def _add(self, entry: Entry) -> None:
+        self._join()
+        self._entries[entry.path] = entry
+        path, *fields = vars(entry).values()
+        self._write([self.store.shorten(path), *fields])
 
-def rescue(project: str) -> list[str]:
-    """Undoes the journals of killed processes. Returns the folders with the files that couldn't return."""
-    if not os.path.isdir(f"{project}/{FOLDER}"):
-        return []
-    with _locking(project):
-        return [left for folder in _list_journals(project) if (left := _undo_abandoned(folder))]
+    def _drop(self, entries: Iterable[Entry]) -> None:
+        for entry in entries:
+            del self._entries[entry.path]
+            self._write([self.store.shorten(entry.path)])
+            _remove(self._name_kept(entry.path))
 
+    def _write(self, fields: list[Any]) -> None:
+        self._log.write(f"\n{json.dumps(fields)}".encode())
+        self._log.flush()
 
-def copy_file(path: str, target: str) -> None:
-    """Copies a file or a link. `Reads` takes a file that is opened with O_CREAT for no input."""
-    if os.path.islink(path):
-        os.symlink(os.readlink(path), target)
-        return
-    with open(os.open(path, os.O_RDONLY | os.O_CREAT), "rb") as source, open(target, "wb") as copy:
-        shutil.copyfileobj(source, copy)
-    shutil.copystat(path, target)
+    def _keep(self, path: str, change: Change) -> None:
+        kept = self._name_kept(path)
+        if os.path.lexists(kept):
+            return
+        if paths.is_folder(path):
+            os.mkdir(kept)
+            shutil.copystat(path, kept)
+            return
+        status = os.lstat(path)
+        is_large = status.st_size > MOST_COPIED_BYTES and status.st_nlink == 1
+        if change in (Change.UNLINK, Change.ANY_NAME) or (is_large and change is Change.REPLACE):
+            with contextlib.suppress(OSError):  # they may be on different disks
+                os.link(path, kept, follow_symlinks=False)
+                _linked.add(status.st_ino)
+                return
+        shutil.copy2(path, f"{kept}.part", follow_symlinks=False)
+        os.rename(f"{kept}.part", kept)
 
+    def _undo(self, entries: list[Entry]) -> list[str]:
+        own = [entry for entry in sorted(entries, key=lambda one: one.path) if self._is_undoable(entry)]
+        for entry in reversed(own):
+            self._clear(entry)
+        for entry in own:
+            self._put_back(entry)
+            self.store.set_writer(entry.path, entry.previous)
+        self._drop(entries)
+        return [entry.path for entry in own]
 
-def list_below(folder: str) -> list[str]:
-    """Returns all paths in a folder. Each folder comes before its content."""
-    return [os.path.join(parent, name) for parent, folders, files in os.walk(folder) for name in (*folders, *files)]
+    def _is_undoable(self, entry: Entry) -> bool:
+        has_moved = paths.resolve(entry.path, follows=False) != entry.path  # its folder has become a link
+        is_shared = entry.writer == SHARED and os.path.lexists(entry.path)
+        return self.store.read_writer(entry.path) == entry.writer and not is_shared and not has_moved
 
-
-def _undo_abandoned(folder: str) -> str | None:
-    """Without a janitor, the kill may be long ago. Somebody may have written the files since, so all of them stay."""
-    if _is_locked(f"{folder}/members"):
-        return None
-    is_recent = _is_locked(f"{folder}/janitors")
-    return _undo(folder, restores=True, removes=is_recent and _read_kind(folder) != CALL, replaces=is_recent)
-
-
-def _undo(folder: str, restores: bool, removes: bool, replaces: bool = True) -> str | None:
-    """Deletes a journal. Returns the folder with the files that couldn't return to their places, or else None."""
-    root = f"{folder}/files"
-    parent, name = os.path.split(folder)
-    if removes:
-        _remove_new(folder)
-    is_complete = True
-    for kept in list_below(root) if restores else ():
-        try:
-            _put_back(kept, kept.removeprefix(root), replaces)
-        except OSError:
-            is_complete = False
-
-    visible = None if is_complete else f"{parent.removesuffix(f'/{FOLDER}')}/divco-kept-{name}-{time.time_ns()}"
-    if visible:
-        os.rename(root, visible)
-    shutil.rmtree(folder, ignore_errors=True)
-    if parent.endswith(FOLDER):
-        with contextlib.suppress(OSError):  # it has another journal
-            os.rmdir(parent)
-    return visible
-
-
-def _remove_new(folder: str) -> None:
-    """A folder stays if it has files of others, or if another journal has marked it too."""
-    others = [one for one in glob.glob(f"{glob.escape(os.path.dirname(folder))}/*-*") if one != folder]
-    for path in sorted(map(os.readlink, glob.glob(f"{glob.escape(folder)}/new/*")), reverse=True):
-        with contextlib.suppress(OSError):
-            if not _is_folder(path):
-                os.remove(path)
-            elif not any(os.path.lexists(_name_mark(other, path)) for other in others):
+    def _clear(self, entry: Entry) -> None:
+        """Removes what mustn't be at a path. A file stays for `_put_back` if the path has had one before."""
+        path = entry.path
+        now = paths.stamp(path)
+        had_file = bool(entry.before) and not entry.before.startswith("folder")
+        if not now or (paths.is_folder(path) and entry.before.startswith("folder")):
+            return
+        if paths.is_folder(path):
+            left = list(paths.list_below(path))
+            if not left:
                 os.rmdir(path)
+            elif entry.after in (None, now) and not any(map(self.store.read_writer, left)):
+                self.store.put_aside(path, is_moved=True)
+        elif now not in (entry.before, entry.after):
+            self.store.put_aside(path, is_moved=not had_file)
+        elif not had_file:
+            os.remove(path)
+
+    def _put_back(self, entry: Entry) -> None:
+        path = entry.path
+        kept = self._name_kept(path)
+        if paths.is_folder(kept) and not os.path.lexists(path):
+            os.makedirs(path)
+            shutil.copystat(kept, path)
+        if not entry.before or entry.before.startswith("folder") or paths.is_folder(path):
+            return
+        if os.path.lexists(kept) and _read_inode(path) == entry.inode != _read_inode(kept):
+            if paths.stamp(path) != entry.before or not filecmp.cmp(kept, path, shallow=False):
+                shutil.copy2(kept, path)  # the file may be open, or have other names
+        elif os.path.lexists(kept):
+            _move_back(kept, path)
+        size, nanoseconds = map(int, entry.before.split())
+        if os.path.isfile(path) and not os.path.islink(path) and os.path.getsize(path) > size:
+            os.truncate(path, size)
+            os.utime(path, ns=(nanoseconds, nanoseconds))
+
+    def _name_kept(self, path: str) -> str:
+        return f"{self._folder}/{paths.digest(self.store.shorten(path))}"
 
 
-def _put_back(kept: str, path: str, replaces: bool = True) -> None:
-    if _is_folder(kept):
-        os.makedirs(path, exist_ok=True)
-    elif os.path.lexists(path) and os.path.samestat(os.lstat(path), os.lstat(kept)):
-        os.remove(kept)
-    elif os.path.lexists(path) and not replaces:
-        raise FileExistsError(path)
-    else:
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        try:
-            os.replace(kept, path)
-        except OSError:  # they may be on different disks
-            with contextlib.suppress(FileNotFoundError):
-                os.remove(path)
-            shutil.move(kept, path)
+def _separate(path: str, has_content: bool) -> None:
+    """Gives a path a file of its own, with the same rights, if it shares its present one with a journal."""
+    if not os.path.isfile(path) or (status := os.stat(path)).st_nlink == 1 or status.st_ino not in _linked:
+        return
+    draft = f"{path}{paths.STORE}"
+    os.close(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600))
+    with contextlib.suppress(PermissionError):
+        os.chown(draft, status.st_uid, status.st_gid)
+    if has_content:
+        shutil.copyfile(path, draft)
+    shutil.copystat(path, draft)
+    os.replace(draft, path)
 
 
-def _list_journals(project: str, kind: str = "*") -> list[str]:
-    return glob.glob(f"{glob.escape(project)}/{FOLDER}/{kind}-*")
+def _move_back(kept: str, path: str) -> None:
+    if os.path.lexists(path) and os.path.samestat(os.lstat(kept), os.lstat(path)):
+        return
+    _remove(path)
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    shutil.move(kept, path)
 
 
-def _list_parents(path: str) -> Iterator[str]:
-    while (path := os.path.dirname(path)) != "/":
-        yield path
+def _read_inode(path: str) -> int | None:
+    """Returns None for anything but a file."""
+    return os.stat(path).st_ino if os.path.isfile(path) and not os.path.islink(path) else None
 
 
-def _read_kind(folder: str) -> str:
-    return os.path.basename(folder).partition("-")[0]
-
-
-def _name_mark(folder: str, path: str) -> str:
-    return f"{folder}/new/{hashlib.sha256(os.fsencode(path)).hexdigest()}"
-
-
-def _has_file(folder: str, path: str) -> bool:
-    return os.path.lexists(f"{folder}/files{path}") and not _is_folder(f"{folder}/files{path}")
-
-
-def _is_folder(path: str) -> bool:
-    return os.path.isdir(path) and not os.path.islink(path)
-
-
-def _try_link(path: str, link: str) -> bool:
-    with contextlib.suppress(OSError):  # they may be on different disks
-        os.link(path, link, follow_symlinks=False)
-        return True
-    return False
-
-
-def _share(path: str) -> int:
-    file = os.open(path, os.O_RDWR | os.O_CREAT, 0o666)
-    with contextlib.suppress(OSError):  # some file systems have no locks
-        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    return file
-
-
-def _unshare(file: int) -> None:
-    """Closing isn't enough, because DataLoader workers have inherited the file."""
-    with contextlib.suppress(OSError):
-        fcntl.flock(file, fcntl.LOCK_UN)
-    os.close(file)
-
-
-def _is_locked(path: str) -> bool:
-    try:
-        with open(path, "ab") as file:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
-
-
-@contextlib.contextmanager
-def _locking(project: str) -> Iterator[None]:
-    """Lets one process at a time change the journals. It goes on without the lock if its holder hangs."""
-    with contextlib.ExitStack() as stack:
-        with contextlib.suppress(OSError):  # the folder may be missing, or have no locks
-            folder = os.open(project, os.O_RDONLY)
-            stack.callback(_unshare, folder)
-            end = time.monotonic() + _LOCK_SECONDS
-            while time.monotonic() < end and not _try_lock(folder):
-                time.sleep(0.002)
-        yield
-
-
-def _try_lock(file: int) -> bool:
-    with contextlib.suppress(BlockingIOError):
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        return True
-    return False
-
-
-def _run_janitor(project: str, folder: str) -> None:
-    sys.stdin.read()
-    end = time.monotonic() + _EXIT_SECONDS  # a process closes its files one after the other
-    while time.monotonic() < end and _is_locked(f"{folder}/members"):
-        time.sleep(0.002)
-    with _locking(project):
-        _undo_abandoned(folder)
-
-
-if __name__ == "__main__":
-    _run_janitor(*sys.argv[1:])
+def _remove(path: str) -> None:
+    if paths.is_folder(path):
+        os.rmdir(path)
+    elif os.path.lexists(path):
+        os.remove(path)

@@ -12,7 +12,7 @@ from divco._child.checks.made_up_steps import MadeUpSteps
 from divco._child.checks.memo_audit import MemoAudit
 from divco._child.checks.nan_experiments import Experiment, examine_step
 from divco._child.checks.nan_tracing import TimeLimitError
-from divco._child.checks.rehearsals import Rehearsals, undoing
+from divco._child.checks.rehearsals import Rehearsals
 from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory, interruption
@@ -126,7 +126,7 @@ class Checks(messages.ChecksRole):
     def prove(self, *, step: int) -> messages.StateProof:
         self.state.found.check_sources()
         self.trainer.check_steps()
-        self.trainer.files.step = step
+        self.trainer.reach(step)
         self.trainer.training.peek(step)
         if difference := self._memos.find_difference(step):
             raise difference
@@ -144,9 +144,7 @@ class Checks(messages.ChecksRole):
         expected = self.first_proof if step == 0 else None
         may_train = may_train and self._has_valid_rates(step)
         collectives = self.trainer.collectives
-        self.trainer.files.step = step
-        if may_train:
-            self.trainer.files.begin(step)
+        self.trainer.reach(step)
         self.trainer.training.peek(step)
         with NotingStep(step), collectives.connected():
             difference = data_audit.find_difference(self.state.feed, step) or self._memos.find_difference(step)
@@ -162,15 +160,18 @@ class Checks(messages.ChecksRole):
                     raise
                 return {"proof": None, "failure": str(error), "carried": None, "record": None}
         if result["record"]:
-            self.trainer.files.end(step)
+            self.trainer.files.count(step)
+            if result["record"]["validation"] is not None:
+                self.trainer.follow_validation(step + 1)
         return result
 
     def validate(self, *, step: int) -> dict[str, float]:
+        self.trainer.reach(step)
         feed = self.state.feed
         with self.trainer.collectives.connected():
             epoch = feed.locate(step).last_epoch
         with (
-            undoing(self.rehearsals.save()),
+            self.rehearsals.undoing(self.rehearsals.save()),
             self.device.checking(),
             self.trainer.collectives.connected(),
             interruption.allowed(),

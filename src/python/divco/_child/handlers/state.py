@@ -50,6 +50,7 @@ class StateFiles(messages.StateRole):
         return {"is_finite": not self.live.find_spoiled()}
 
     def gather_shards(self) -> None:
+        self._trainer.files.mark()
         files = self.live.list_files()[:2]
         gather_parts = functools.partial(require(self._comparison, after="inspect_state").gather_parts, files)
         if self.live.step.split.pieces:
@@ -65,6 +66,7 @@ class StateFiles(messages.StateRole):
 
     def list_state(self) -> messages.ListedState:
         self._trainer.check_steps()
+        self._trainer.files.mark()
         weights, optimizer, frozen = self.live.list_files()
         non_finite = self.live.list_non_finite(weights | optimizer)
         if self.live.step.split.pieces:
@@ -108,7 +110,6 @@ class StateFiles(messages.StateRole):
         self._device.release_host_memory()
 
     def load(self, *, weights_file: int, optimizer_file: int, entries: messages.StateEntries) -> None:
-        self._trainer.files.resume()
         self.live.found.first.restore()
         files = StoredFile(weights_file, entries["weights"]), StoredFile(optimizer_file, entries["optimizer"])
         weights, optimizer = StoredFile.select_shard(*files, self._collectives.shard)

@@ -46,17 +46,21 @@ def explain_lost_weights(module: torch.nn.Module) -> str | None:
 class Validation:
     """Decides when a loop validates, and calls its function. Lightning's Trainer does both by itself.
 
+    Args:
+        is_stored: True for a sweep that began when all modes returned after a validation.
+
     Attributes:
         pictures: Those of the latest validation.
     """
 
-    def __init__(self, step: Step, feed: Feed, switches: Switches, positions: Positions, shard: int):
+    def __init__(self, step: Step, feed: Feed, switches: Switches, positions: Positions, shard: int, is_stored: bool):
         self.pictures: list[messages.ValidationPicture] = []
         self._step = step
         self._feed = feed
         self._switches = switches
         self._positions = positions
         self._shard = shard
+        self._is_stored = is_stored
         self._epoch_steps = feed.plan.epoch_steps
         self._persistent = persistent_workers.select(vars(step.module).get(objects.VALIDATION_LOADERS, []))
         self._collect_workers()  # the setup may have validated, as Lightning's sanity check does
@@ -101,7 +105,7 @@ class Validation:
             persistent_workers.lending(persistent_workers.select(self._feed.source.list_loaders()), step),
             self._step.split.settling("validate"),
             torch.enable_grad(),
-            _restoring_modes(module),
+            _restoring_modes(module, [module] if self._is_stored else None),
             progress.reporting(),
         ):
             try:
@@ -170,8 +174,12 @@ class Validation:
 
 
 @contextlib.contextmanager
-def _restoring_modes(module: torch.nn.Module) -> Iterator[None]:
-    """Calls `train()` on each network that has left that mode, because a LoRA may undo a merge there."""
+def _restoring_modes(module: torch.nn.Module, networks: list[torch.nn.Module] | None) -> Iterator[None]:
+    """Calls `train()` on each network that has left that mode, because a LoRA may undo a merge there.
+
+    Args:
+        networks: None for those whose own mode has changed. In any other, the validation has frozen some layers.
+    """
     modes = {layer: layer.training for layer in module.modules()}
 
     def restore(network: torch.nn.Module) -> None:
@@ -182,4 +190,14 @@ def _restoring_modes(module: torch.nn.Module) -> Iterator[None]:
                 restore(layer)  # that has also switched its parts, which another network may have restored before
 
     yield
-    restore(module)
+    for network in networks or [one for one in _list_networks(module) if one.training != modes.get(one, one.training)]:
+        restore(network)
+
+
+def _list_networks(module: torch.nn.Module) -> Iterator[torch.nn.Module]:
+    """A module without `forward`, or a wrapper, also stands for the networks in it."""
+    yield module
+    has_forward = type(module).forward is not torch.nn.Module.forward
+    if isinstance(module, Loop) or not has_forward or module._modules.keys() & {"module", "_orig_mod"}:
+        for child in module.children():
+            yield from _list_networks(child)

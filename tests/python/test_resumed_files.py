@@ -1,0 +1,388 @@
+"""Tests that a trial's files are those of one run of its script, although its setup and its steps run again."""
+
+import atexit
+import csv
+import glob
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import threading
+import time
+import uuid
+
+import divco
+import markers
+import pytest
+import torch
+import workspace
+from divco._child.worker import Worker
+from divco._core.errors import StepError
+from stand_in import Trial, read_ledgers
+
+pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
+
+WAITING_SCRIPT = """
+import time, divco, markers, torch
+
+def main():
+    model = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(x, step):
+        if step == 13 and markers.take("wait"):
+            time.sleep(600)
+        model(x).square().mean().backward()
+        optimizer.step()
+        with open("log", "a") as log:
+            log.write(f"{step} ")
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1))
+
+divco.run(main, steps=15, checkpoint={"every": 10}, devices="cpu:1", results="results")
+"""
+
+
+def create_loop(body, validate=None):
+    model = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+
+    def train_step(x, step):
+        model(x).square().mean().backward()
+        optimizer.step()
+        body(step)
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1), validate=validate)
+
+
+def start(main, name="0", **settings):
+    """Starts another process of a trial."""
+    return Trial(main, folder=pathlib.Path("results/sweep/trials", name).absolute(), **settings)
+
+
+def interrupt(main, saved=3, lost=6, **settings):
+    """Returns the checkpoint of a process that has trained further."""
+    trial = start(main, **settings).train(saved, audits=())
+    checkpoint = trial.save()
+    trial.train(lost, audits=())
+    return checkpoint
+
+
+def resume(main, saved=3, lost=6):
+    checkpoint = interrupt(main, saved, lost)
+    return start(main).load(saved, checkpoint)
+
+
+def finish(trial, steps=8):
+    trial.train(steps, audits=()).save()
+    trial.worker.cleanup.close()
+    return trial
+
+
+def visit(main):
+    """Runs the setup as load() does."""
+
+    class Visit(Trial):
+        def create_worker(self):
+            worker = Worker()
+            worker.expect_files(use="visit", ledgers=read_ledgers(pathlib.Path("results/sweep/trials/0")), trial=None)
+            return worker
+
+    visited = Visit(main)
+    visited.worker.cleanup.close()
+    return visited.worker.step.module
+
+
+def read(path):
+    return pathlib.Path(path).read_text()
+
+
+def write(path, text):
+    pathlib.Path(path).write_text(str(text))
+
+
+def append(path, text):
+    with open(path, "a") as file:
+        file.write(f"{text} ")
+
+
+def read_tree():
+    return {path: read(path) for path in glob.glob("output/**", recursive=True) if os.path.isfile(path)}
+
+
+def log_and_rotate():
+    """Never flushes its table, and fails if a folder to create exists, or if one to delete doesn't."""
+    os.makedirs("output", exist_ok=True)
+    table = open("output/table", "w")  # noqa: SIM115
+    table.write("header ")
+
+    def body(step):
+        table.write(f"{step} ")
+        append("output/log", step)
+        os.mkdir(f"output/{step}")
+        write(f"output/{step}/step", step)
+        if step:
+            shutil.rmtree(f"output/{step - 1}")
+
+    return create_loop(body)
+
+
+ROTATED = {"output/table": "header 0 1 2 3 4 5 6 7 ", "output/log": "0 1 2 3 4 5 6 7 ", "output/7/step": "7"}
+
+
+class TestResuming:
+    @pytest.mark.parametrize("is_exact", [True, False])
+    def test_the_lost_steps_are_undone_and_no_journal_stays(self, is_exact):
+        checkpoint = interrupt(log_and_rotate, is_exact=is_exact)
+        finish(start(log_and_rotate, is_exact=is_exact).load(3, checkpoint))
+        assert read_tree() == ROTATED
+        assert not glob.glob(".divco-files/*/[0-9]")
+
+    def test_a_trial_without_journals_and_a_ledger_finishes(self):
+        checkpoint = interrupt(log_and_rotate)
+        shutil.rmtree(".divco-files")
+        os.remove("results/sweep/trials/0/files")
+        finish(start(log_and_rotate).load(3, checkpoint))
+        assert {path: text for path, text in read_tree().items() if path in ROTATED} == ROTATED
+
+    def test_the_journals_of_a_deleted_trial_go(self):
+        if not (worker := os.fork()):
+            try:
+                interrupt(log_and_rotate)
+            finally:
+                os._exit(0)
+        os.waitpid(worker, 0)
+        written = read_tree()
+        assert os.path.exists(".divco-files")
+        shutil.rmtree("results")
+        Trial(lambda: create_loop(str))
+        assert (os.listdir(), read_tree()) == (["output"], written)
+
+    def test_a_copy_of_a_project_leaves_the_original_alone(self, monkeypatch):
+        os.mkdir("first")
+        monkeypatch.chdir("first")
+        checkpoint = interrupt(log_and_rotate)
+        written = read_tree()
+        shutil.copytree(".", "../second", symlinks=True)
+        monkeypatch.chdir("../second")
+        finish(start(log_and_rotate).load(3, checkpoint))
+        assert read_tree() == ROTATED
+        monkeypatch.chdir("../first")
+        assert read_tree() == written
+
+    def test_an_edit_after_the_kill_is_put_aside_and_named(self, capfd):
+        def main():
+            return create_loop(lambda step: write("best", step))
+
+        checkpoint = interrupt(main)
+        write("best", "edited")
+        start(main).load(3, checkpoint)
+        [kept] = glob.glob("divco-kept-*/best")
+        assert (read("best"), read(kept)) == ("2", "edited")
+        assert kept in capfd.readouterr().err
+
+    def test_the_writes_of_another_trial_stay(self):
+        def main(name="own"):
+            return create_loop(lambda step: (write("last", name), append("log", f"{name}{step}")))
+
+        checkpoint = interrupt(main, lost=4)
+        finish(start(main, "1", arguments={"name": "other"}), steps=1)
+        resumed = start(main).load(3, checkpoint)
+        assert read("last") == "other"
+        finish(resumed, steps=5)
+        assert read("log") == "own0 own1 own2 own3 other0 own4 "
+
+    @pytest.mark.parametrize("way", ["program", "thread"])
+    def test_the_writes_of_programs_and_threads_are_undone_too(self, way):
+        def body(step):
+            if way == "program":
+                os.system(f"echo -n '{step} ' >> log")
+            else:
+                thread = threading.Thread(target=append, args=("log", step))
+                thread.start()
+                thread.join()
+
+        checkpoint = interrupt(lambda: create_loop(body))
+        finish(start(lambda: create_loop(body)).load(3, checkpoint))
+        assert read("log") == ROTATED["output/log"]
+
+    def test_a_read_of_what_an_extension_has_written_in_a_lost_step_is_refused(self):
+        def body(step):
+            if step == 4 and os.path.exists("scores"):
+                read("scores")
+            elif step == 5:
+                time.sleep(0.02)  # file times are coarse
+                markers.append("scores", "1")
+
+        checkpoint = interrupt(lambda: create_loop(body))
+        with pytest.raises(StepError, match="scores"):
+            finish(start(lambda: create_loop(body)).load(3, checkpoint))
+
+
+class TestOtherTrials:
+    @pytest.mark.parametrize("has_paused", [False, True])
+    def test_a_read_of_a_replaced_file_is_refused(self, has_paused):
+        def main(name="own"):
+            return create_loop(lambda step: write("best", name) if step == 0 else step == 5 and read("best"))
+
+        trial = start(main).train(3)
+        checkpoint = trial.save()
+        if has_paused:
+            trial.worker.cleanup.close()
+        finish(start(main, "1", arguments={"name": "other"}))
+        with pytest.raises(StepError, match="reads best"):
+            finish(start(main).load(3, checkpoint) if has_paused else trial)
+
+    def test_equal_bytes_may_be_read(self):
+        def main():
+            return create_loop(lambda step: write("stats", 1) if step == 0 else read("stats"))
+
+        trial = start(main).train(3)
+        finish(start(main, "1"))
+        assert finish(trial).step == 8
+
+    def test_a_step_adds_its_row_to_the_real_table_that_the_setup_has_read(self):
+        def main():
+            table = json.loads(read("table.json"))
+            return create_loop(lambda step: write("table.json", json.dumps(table | {"own": step})))
+
+        write("table.json", '{"baseline": 1}')
+        finish(start(main))
+        assert json.loads(subprocess.check_output(["cat", "table.json"])) == {"baseline": 1, "own": 7}
+
+
+class TestRepeatedSetups:
+    @pytest.mark.parametrize(
+        "prepare",
+        [
+            lambda: os.mkdir("output"),
+            lambda: (shutil.rmtree("output", ignore_errors=True), os.mkdir("output")),
+            lambda: (os.makedirs("output", exist_ok=True), os.rmdir("output"), os.mkdir("output")),
+            lambda: os.system("rm -rf output && mkdir output"),
+            lambda: subprocess.run(["mkdir", "output"], check=True, capture_output=True),
+        ],
+    )
+    def test_it_neither_trips_over_the_outputs_nor_deletes_them(self, prepare):
+        def main():
+            prepare()
+            return create_loop(lambda step: write(f"output/{step}", step))
+
+        finish(resume(main))
+        visit(main)
+        assert read_tree() == {f"output/{step}": str(step) for step in range(8)}
+
+    @pytest.mark.parametrize(
+        "choose",
+        [lambda: f"output/run{len(glob.glob('output/*'))}", lambda: f"output/{time.time_ns()}/{time.time_ns()}"],
+    )
+    @pytest.mark.parametrize("is_early", [True, False])
+    def test_a_numbered_or_dated_folder_stays_one(self, choose, is_early):
+        def main():
+            folder = choose()
+            if is_early:
+                os.makedirs(folder)
+                append(f"{folder}/log", "header")
+
+            def validate(epoch):
+                os.makedirs(folder, exist_ok=True)
+                append(f"{folder}/log", epoch)
+
+            return create_loop(str, validate)
+
+        finish(resume(main, saved=5, lost=9), steps=12)
+        assert read_tree() == {f"{visit(main).folder}/log": "header " * is_early + "0 1 2 "}
+
+    def test_a_folder_that_only_a_number_names_stays_one(self):
+        def main():
+            number = time.time_ns()
+            os.makedirs(f"output/{number}")
+            return create_loop(lambda step: append(f"output/{number}/log", step))
+
+        finish(resume(main))
+        assert list(read_tree().values()) == [ROTATED["output/log"]]
+
+    def test_no_command_and_no_output_enters_the_results(self):
+        secret = uuid.uuid4().hex
+
+        def main():
+            os.system(f"mkdir output # {secret}")
+            token = subprocess.check_output(["cat", "/proc/sys/kernel/random/uuid"], text=True)
+            markers.append(".tokens", token)
+            return create_loop(lambda step: write("output/last", step))
+
+        finish(resume(main))
+        tokens = read(".tokens").split()
+        stored = b"".join(path.read_bytes() for path in pathlib.Path("results").rglob("*") if path.is_file())
+        assert len(set(tokens)) == 2
+        assert not [text for text in (secret, "mkdir", *tokens) if text.encode() in stored]
+
+    def test_a_loaded_setup_registers_nothing_for_the_exit(self):
+        def main():
+            atexit.register(write, "final", "model")
+            return create_loop(str)
+
+        visit(lambda: create_loop(str))
+        before = atexit._ncallbacks()
+        visit(main)
+        assert atexit._ncallbacks() == before
+
+
+def test_an_object_that_the_first_validation_leaves_fails_at_once():
+    def main():
+        writer = None
+
+        def validate(epoch):
+            nonlocal writer
+            writer = writer or csv.DictWriter(sys.stdout, ["epoch"])
+            writer.writerow({"epoch": epoch})
+
+        return create_loop(str, validate)
+
+    with pytest.raises(StepError, match="step 4: .* writer"):
+        Trial(main).train(4)
+
+
+@pytest.mark.long
+def test_a_script_that_is_killed_with_its_server_and_run_again_writes_each_line_once(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", os.path.dirname(__file__), prepend=os.pathsep)
+    pathlib.Path("train.py").write_text(WAITING_SCRIPT)
+    pathlib.Path("wait").touch()
+    with subprocess.Popen([sys.executable, "train.py"]):
+        workspace.wait_until("the step waits", lambda: not os.path.exists("wait"))
+        workspace.wait_until("all have ended", lambda: workspace.kill_marked(os.environ[workspace.MARK]) == 0)
+
+    subprocess.run([sys.executable, "train.py"], check=True, timeout=600)
+    assert pathlib.Path("log").read_text().split() == [str(step) for step in range(15)]
+
+
+def keep_last_file():
+    shutil.rmtree("output", ignore_errors=True)
+    os.makedirs("output")
+    model = torch.nn.Linear(4, 1)
+    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+    atexit.register(append, "exits", "trained")
+
+    def train_step(x, step):
+        loss = model(x).square().mean()
+        loss.backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        for old in pathlib.Path("output").iterdir():
+            old.unlink()
+        write(f"output/{step + 1}.pt", step)
+        return loss
+
+    return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 2))
+
+
+@pytest.mark.long
+def test_the_last_file_survives_the_end_a_load_and_a_recomputation():
+    trial = divco.run(keep_last_file, steps=7, checkpoint={"every": 100}, devices="cpu:1")[0]
+    saved = read_tree()
+    assert list(saved) == ["output/7.pt"]
+    trial.load()
+    assert read_tree() == saved
+    trial.load(at_step=3)
+    assert (read_tree(), read("exits")) == (saved, "trained ")
