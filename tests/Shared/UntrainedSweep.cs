@@ -172,7 +172,7 @@ internal sealed class UntrainedSweep
         DecisionFile.WriteAll(Folder.Decisions, batch.CreateSnapshot(State));
 
         // A reader would wait to see whether somebody still touches a fresh file.
-        File.SetLastWriteTimeUtc(Folder.Decisions, DateTime.UtcNow.AddHours(-1));
+        File.SetLastWriteTimeUtc(Folder.Decisions, File.GetLastWriteTimeUtc(Folder.Decisions).AddHours(-1));
     }
 
     public void WriteSummary() => File.WriteAllText(Folder.Summary, ResultsJson.Write(Show()));

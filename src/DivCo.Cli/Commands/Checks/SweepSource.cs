@@ -1,5 +1,4 @@
 using System.CommandLine;
-using DivCo.Api.V1;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;

@@ -1,5 +1,4 @@
 using DivCo.Api.V1;
-using DivCo.Formats;
 
 namespace DivCo.Sweeps.Settings;
 

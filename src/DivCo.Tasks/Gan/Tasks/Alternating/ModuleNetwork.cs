@@ -119,21 +119,30 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     /// <exception cref="TrainingConfigException">The backward pass has thrown.</exception>
     public List<Tensor> Differentiate(Tensor scalar, Tensor[] leaves, bool keepsGraph = false)
     {
-        List<Tensor> gradients = [];
-        if (scalar.requires_grad)
+        if (!scalar.requires_grad)
         {
-            LibTorch.OnThisThread(() =>
-                gradients.AddRange(
-                    Class.Run(
-                        _task.Device,
-                        () => "in the backward pass",
-                        () => autograd.grad([scalar], leaves, retain_graph: keepsGraph, allow_unused: true)
-                    )
-                )
-            );
+            return [];
         }
 
-        return gradients.FindAll(gradient => gradient is { IsInvalid: false });
+        try
+        {
+            LibTorch.OnThisThread(() =>
+                Class.Run(
+                    _task.Device,
+                    () => "in the backward pass",
+                    () =>
+                    {
+                        autograd.backward(scalar, retain_graph: keepsGraph, inputs: leaves);
+                        return scalar;
+                    }
+                )
+            );
+            return [.. leaves.Select(leaf => leaf.grad).OfType<Tensor>()];
+        }
+        finally
+        {
+            Array.ForEach(leaves, leaf => leaf.grad = null);
+        }
     }
 
     public void Dispose()
