@@ -116,7 +116,7 @@ def _list_counts(module: nn.Module, plan: Plan) -> Iterator[str]:
             yield f"{name} is {value}, which is about the number of batches in an epoch or in the training"
 
 
-def _list_variables(module: nn.Module) -> Iterator[tuple[str, object]]:
+def _list_variables(module: nn.Module) -> Iterator[tuple[str, Any]]:
     """Yields the variables and attributes that a step can reach, except for those of libraries' layers."""
     layers = {id(vars(layer)) for layer in module.modules() if not object_graph.is_own_class(type(layer))}
     for path, holder in object_graph.walk({"": module}):
