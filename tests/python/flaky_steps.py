@@ -23,7 +23,7 @@ def misbehave(fault, here, step=0):
     mark = next((one for one in itertools.islice(marks, int(times)) if not one.exists()), None)
     if mark is None:
         return
-    mark.touch()
+    markers.leave(mark)
     if kind == "raise":
         raise OSError(116, "Stale file handle")
     if kind == "slip":

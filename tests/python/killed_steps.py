@@ -7,25 +7,15 @@ import signal
 import threading
 import time
 
+import markers
 import torch
 from grey_gan import SIDE, Gan
 
 PATIENCE_SECONDS = 120
 
 
-def claim(name):
-    """Returns True in the first process that asks. It writes its id into the file of this name."""
-    own = pathlib.Path(f"{name}.{os.getpid()}")
-    own.write_text(str(os.getpid()))
-    try:
-        os.link(own, name)
-    except FileExistsError:
-        return False
-    return True
-
-
 def kill_once(name, process):
-    if claim(name):
+    if markers.leave(name):
         os.kill(process, signal.SIGKILL)
 
 
@@ -67,13 +57,13 @@ class Killed(Gan):
 
     def strike(self, step):
         if step == 2:
-            claim("loader-is-due")
+            markers.leave("loader-is-due")
         elif step == 5:
             kill_once("killed-child", os.getpid())
-        elif step == 7 and not os.path.exists("killed-in-exchange") and not claim("first-in-exchange"):
+        elif step == 7 and not os.path.exists("killed-in-exchange") and not markers.leave("first-in-exchange"):
             # Once the first child is idle, it waits in a collective for this one's gradients.
             first = int(pathlib.Path("first-in-exchange").read_text())
-            if first != os.getpid() and claim("killed-in-exchange"):
+            if first != os.getpid() and markers.leave("killed-in-exchange"):
                 wait_until_idle(first)
                 os.kill(first, signal.SIGKILL)
 
@@ -83,6 +73,6 @@ class Hanging(Killed):
 
     def train_step(self, batch, step):
         if step == 1:
-            claim("hangs")
+            markers.leave("hangs")
             threading.Event().wait()
         return super().train_step(batch, step)

@@ -11,6 +11,18 @@ def append(path, text):
     os.close(file)
 
 
+def leave(marker):
+    """Creates a file with this process's id. Returns False if it's there already.
+
+    It bypasses Python, because a resume undoes the writes of the steps since the checkpoint.
+    """
+    own = f"{marker}.{os.getpid()}"
+    append(own, str(os.getpid()))
+    is_first = ctypes.CDLL(None).link(os.fsencode(own), os.fsencode(marker)) == 0
+    take(own)
+    return is_first
+
+
 def take(marker):
     """Removes a file or an empty folder that a test has left. Returns False if it isn't there.
 

@@ -7,8 +7,8 @@ import pathlib
 import signal
 
 import divco
+import markers
 import torch
-from killed_steps import claim
 from route_steps import find_server
 
 
@@ -27,7 +27,7 @@ def die_while_connecting():
 
     def join_and_die(self, invitation):
         join(self, invitation)
-        if self._rank == 1 and claim("killed"):
+        if self._rank == 1 and markers.leave("killed"):
             while not has_named_buffer():
                 os.sched_yield()
             os.kill(os.getpid(), signal.SIGKILL)
@@ -43,7 +43,7 @@ def main(victim="nobody"):
     optimizer = torch.optim.Adam(net.parameters())
 
     def train_step(batch, step):
-        if victim == "command" and step == 1 and claim("killed"):
+        if victim == "command" and step == 1 and markers.leave("killed"):
             os.kill(find_server(), signal.SIGKILL)
         loss = net(batch["x"]).square().mean()
         optimizer.zero_grad()

@@ -8,9 +8,10 @@ import pathlib
 import signal
 import threading
 
+import markers
 import torch
 from grey_gan import Gan
-from killed_steps import PATIENCE_SECONDS, claim
+from killed_steps import PATIENCE_SECONDS
 from trainers import Trainer
 
 STRUCK_EXCHANGE = 8
@@ -73,7 +74,7 @@ class Struck(Gan):
             is_last = route._rank == route._size - 1
             if calls[route] == 0:
                 strike(proof, parts)
-            elif calls[route] == STRUCK_EXCHANGE and is_last and claim(f"struck-{exchange}"):
+            elif calls[route] == STRUCK_EXCHANGE and is_last and markers.leave(f"struck-{exchange}"):
                 piece.zero_()  # as if earlier pieces of the total had arrived
                 strike(exchange, parts)
             calls[route] += 1

@@ -9,6 +9,7 @@ import signal
 import time
 
 import divco
+import markers
 import pytest
 import torch
 from assertions import assert_mentions
@@ -116,8 +117,8 @@ def meet_test():
     deadline = time.monotonic() + PATIENCE_SECONDS
     while not os.path.exists("logged") and time.monotonic() < deadline:
         time.sleep(0.05)
-    if os.path.exists("kill"):
-        os.rename("kill", "killed")
+    if markers.take("kill"):
+        markers.leave("killed")
         os.kill(os.getpid(), signal.SIGKILL)
 
 

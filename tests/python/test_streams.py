@@ -1,6 +1,5 @@
 """A loop gets the batches of an IterableDataset, wherever it starts. PyTorch's DataLoader is the reference."""
 
-import contextlib
 import gc
 import io
 import itertools
@@ -11,6 +10,7 @@ import tarfile
 import threading
 
 import divco
+import markers
 import numpy as np
 import pytest
 import stand_in
@@ -367,10 +367,8 @@ def main(workers=0, marker="", bad=""):
     loader = DataLoader(Generated(read_points), 2, num_workers=workers)
 
     def train_step(batch, step, epoch, is_last_batch):
-        if step == 5 and marker:
-            with contextlib.suppress(OSError):
-                os.rmdir(marker)
-                os.kill(os.getpid(), signal.SIGKILL)
+        if step == 5 and marker and markers.take(marker):
+            os.kill(os.getpid(), signal.SIGKILL)
         factors = torch.tensor([[torch.inf if name == bad and epoch == 1 else 1.0] for name in batch["name"]])
         loss = compute_error(model, batch["x"] * factors)
         loss.backward()

@@ -13,6 +13,7 @@ import signal
 import sys
 
 import divco
+import markers
 import numpy
 import plain_loop
 import pytest
@@ -499,8 +500,7 @@ def overshoot(killed_step=None, shift=0):
     optimizer = torch.optim.SGD([weight], 1.0)
 
     def train_step(batch, step):
-        if step == killed_step and not os.path.exists("killed"):
-            pathlib.Path("killed").touch()
+        if step == killed_step and markers.leave("killed"):
             os.kill(os.getpid(), signal.SIGKILL)
         loss = -weight
         loss.backward()

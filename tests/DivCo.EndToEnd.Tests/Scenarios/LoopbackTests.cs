@@ -90,7 +90,7 @@ public sealed class LoopbackTests
             holder.SubmitAsync(new SubmitRequest { Id = "bare" }, cancellationToken: Cancellation).ResponseAsync
         );
         var split = SubmitRequest.Parser.ParseJson(
-            """{"id": "split", "spec": {"trial": {"dataset": {"name": "modes"}, "model": {"width": 4}, "steps": 1, "shards": {"negatives": 2}}}}"""
+            """{"id": "split", "spec": {"trial": {"dataset": {"name": "modes"}, "model": {"width": 4}, "steps": 1, "shards": {"negatives": 2}, "scheme": "joined"}}}"""
         );
         var wrong = await Refused(StatusCode.InvalidArgument, () =>
             holder.SubmitAsync(split, cancellationToken: Cancellation).ResponseAsync

@@ -78,13 +78,13 @@ public sealed class StepGpuTests
         scenario.Write(
             "greedy.py",
             $$"""
-            import os, divco, torch, train
+            import ctypes, divco, torch, train
 
             class Greedy(train.Gan):
                 def train_step(self, batch, step):
                     losses = super().train_step(batch, step)
-                    if step == 13 and os.path.exists("{{scenario.Folder}}/greedy"):
-                        os.remove("{{scenario.Folder}}/greedy")
+                    # A resume would undo os.remove.
+                    if step == 13 and ctypes.CDLL(None).remove(b"{{scenario.Folder}}/greedy") == 0:
                         torch.empty(1 << 40, device="cuda")
                     return losses
 

@@ -1,6 +1,6 @@
 """Kills a training's process once, and finds out where the next one has resumed."""
 
-import contextlib
+import ctypes
 import json
 import os
 import pathlib
@@ -21,8 +21,8 @@ def kill_once(step: int) -> None:
     """Call this in each step. If the variable is set, it kills the first process that reaches KILL_AT."""
     if step != KILL_AT or VARIABLE not in os.environ:
         return
-    with contextlib.suppress(FileExistsError):
-        os.symlink(str(os.getpid()), MARK)  # only one process can create it
+    # Only one process can create the mark. It bypasses Python, because a resume undoes the step's writes.
+    if ctypes.CDLL(None).symlink(b"%d" % os.getpid(), MARK.encode()) == 0:
         time.sleep(SECONDS_FOR_CHECKPOINT)
         os.kill(os.getpid(), signal.SIGKILL)
 
