@@ -86,7 +86,7 @@ public sealed class OpenFieldsTests
     }
 
     [Theory]
-    [InlineData("'model': {'generator': 'Mine'}, 'scheme': 'joined'", "", "joined")]
+    [InlineData("'model': {'generator': 'Mine'}, 'scheme': 'joined'", "", "")] // a complete spec leaves joined out
     [InlineData("'model': {'generator': 'Mine'}, 'scheme': 'joined'", ", 'losses': 'Terms'", "whole_batches")]
     [InlineData("'model': {'generator': 'Mine'}", "", "whole_batches")]
     [InlineData("'steps': 5", "", "whole_batches")]

@@ -100,7 +100,9 @@ internal sealed record LossMethod(string Name, NetworkRole Network, MethodInfo M
             LossInput.Discriminator => FindClass(NetworkRole.Discriminator),
             LossInput.RealOutputs or LossInput.FakeOutputs => typeof(Tensor[]),
             LossInput.Step => typeof(int),
-            _ => typeof(Tensor),
+            LossInput.Reals or LossInput.Fakes or LossInput.Conditions or LossInput.Latents => typeof(Tensor),
+            LossInput.RealLogits or LossInput.FakeLogits => typeof(Tensor),
+            LossInput.RealFeatures or LossInput.FakeFeatures => typeof(Tensor),
         };
         return parameter.ParameterType.IsAssignableFrom(type)
             ? input
