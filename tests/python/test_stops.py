@@ -1,11 +1,11 @@
 """Tests that a stop starts no validation, and changes no result."""
 
 import pathlib
-import subprocess
 import time
 import traceback
 
 import divco
+import markers
 import pytest
 import torch
 import workspace
@@ -21,8 +21,7 @@ def main(folder="", waits_in=""):
     optimizer = torch.optim.SGD(model.parameters(), 0.01)
 
     def note(call):
-        # The checks undo what Python writes, but not what another program does.
-        subprocess.check_call(["sh", "-c", f"echo {call} >> {folder}/calls"])
+        markers.append(f"{folder}/calls", f"{call}\n")
         if call == waits_in and read_calls(folder).count(call) == 1:
             wait_for_stop()
 
