@@ -6,7 +6,7 @@ using Microsoft.Build.Utilities;
 using Mono.Cecil;
 using Mono.Cecil.Cil;
 
-/// <summary>Build task that repairs two bugs in a copy of TorchSharp.dll 0.107.</summary>
+/// <summary>Build task that repairs three bugs in a copy of TorchSharp.dll 0.107.</summary>
 public class PatchTorchSharp : Task
 {
     /// <summary>A power of two. One call of libtorch takes a few Scalars at most.</summary>
@@ -23,6 +23,7 @@ public class PatchTorchSharp : Task
         using var module = ModuleDefinition.ReadModule(Source);
         KeepScalars(module);
         InitialiseGroupNorm(module);
+        MakeGradReplaceable(module);
 
         // Don't overwrite the existing file. It may be a hard link to a file in another output folder, which would change too.
         Directory.CreateDirectory(Path.GetDirectoryName(Destination));
@@ -63,6 +64,38 @@ public class PatchTorchSharp : Task
                 method.FullName == empty.FullName.Replace("::empty(", $"::{name}(")
             );
         }
+    }
+
+    /// <summary>
+    /// Any error of libtorch in <c>autograd.grad</c> ends the process. In the copy, it calls the function in the new field <c>GradReplacement</c>
+    /// instead, unless that is 0. ScriptedGrad sets it.
+    /// </summary>
+    private static void MakeGradReplaceable(ModuleDefinition module)
+    {
+        var autograd = module.GetType("TorchSharp.torch/autograd");
+        var grad = autograd.Methods.Single(method => method.Name == "grad");
+        var replacement = new FieldDefinition(
+            "GradReplacement",
+            FieldAttributes.Public | FieldAttributes.Static,
+            module.TypeSystem.IntPtr
+        );
+        autograd.Fields.Add(replacement);
+
+        var signature = new CallSite(grad.ReturnType);
+        var original = grad.Body.Instructions[0];
+        Prepend(Instruction.Create(OpCodes.Ldsfld, replacement));
+        Prepend(Instruction.Create(OpCodes.Brfalse, original));
+        foreach (var parameter in grad.Parameters)
+        {
+            signature.Parameters.Add(new ParameterDefinition(parameter.ParameterType));
+            Prepend(Instruction.Create(OpCodes.Ldarg, parameter));
+        }
+
+        Prepend(Instruction.Create(OpCodes.Ldsfld, replacement));
+        Prepend(Instruction.Create(OpCodes.Calli, signature));
+        Prepend(Instruction.Create(OpCodes.Ret));
+
+        void Prepend(Instruction instruction) => grad.Body.GetILProcessor().InsertBefore(original, instruction);
     }
 
     /// <summary>Returns the instructions of <c>(recent ??= new Scalar[Kept])[++count % Kept] = this;</c></summary>

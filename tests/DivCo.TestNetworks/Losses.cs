@@ -78,6 +78,11 @@ public enum LossFault
     SystemRandom,
     CountsCalls,
     Trainable,
+    ConstantInput,
+    UnusedInput,
+    SeveralOutputs,
+    FreedGraph,
+    NoSecondDerivative,
 }
 
 /// <summary>A loss term with one of the mistakes that users make.</summary>
@@ -110,9 +115,17 @@ public sealed class FaultyLosses : Module
             LossFault.Throws => size.view(7),
             LossFault.SystemRandom => size * Random.Shared.NextDouble(),
             LossFault.CountsCalls => size * ++calls,
+            LossFault.ConstantInput => Slope(size, fakes.detach()),
+            LossFault.UnusedInput => Slope(size, fakes.clone()),
+            LossFault.SeveralOutputs => Slope(fakes.abs(), fakes),
+            LossFault.FreedGraph => size + autograd.grad([size], [fakes], create_graph: true)[0].sum(),
+            LossFault.NoSecondDerivative => Slope(cdist(fakes, fakes.detach(), p: 1).sum(), fakes),
             _ => size,
         };
     }
+
+    private static Tensor Slope(Tensor output, Tensor input) =>
+        autograd.grad([output], [input], retain_graph: true, create_graph: true)[0].square().sum();
 }
 
 public sealed class Misnamed() : Module(nameof(Misnamed))

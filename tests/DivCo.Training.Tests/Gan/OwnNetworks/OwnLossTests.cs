@@ -146,6 +146,11 @@ public sealed class OwnLossTests
     [InlineData("system_random", "FaultyLosses", "other results", "System.Random")]
     [InlineData("counts_calls", "FaultyLosses", "other results", "buffers")]
     [InlineData("trainable", "losses.head.bias", "move it into a network")]
+    [InlineData("constant_input", "in GeneratorSize", "does not require grad", "Losses.cs:line")]
+    [InlineData("unused_input", "in GeneratorSize", "allow_unused", "Losses.cs:line")]
+    [InlineData("several_outputs", "in GeneratorSize", "scalar outputs", "Losses.cs:line")]
+    [InlineData("freed_graph", "backward pass of GeneratorSize", "retain_graph")]
+    [InlineData("no_second_derivative", "backward pass of GeneratorSize", "_cdist_backward")]
     public void A_term_that_would_train_wrongly_is_refused(string mistake, params string[] parts)
     {
         var config = OwnTrials.Config(

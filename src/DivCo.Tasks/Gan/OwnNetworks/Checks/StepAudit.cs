@@ -84,6 +84,6 @@ internal sealed class StepAudit(AlternatingTask task)
         var leaves = task.Networks.ListLeaves(update.Trained[0]);
         var total = stack([.. results.Select(result => result.sum(float64))]).sum();
         using var arithmetic = task.Device.Backward();
-        return (trained ?? modules[^1]).Differentiate(total, leaves);
+        return (trained ?? modules[^1]).Differentiate(total, update.LossName, leaves);
     }
 }

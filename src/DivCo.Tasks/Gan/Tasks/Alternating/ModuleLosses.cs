@@ -86,7 +86,7 @@ internal sealed class ModuleLosses : ModuleNetwork
             );
         }
 
-        var hasGradient = Differentiate(value, leaves, keepsGraph: true).Count > 0;
+        var hasGradient = Differentiate(value, term.Method.Name, leaves, keepsGraph: true).Count > 0;
         _hasGradient![term] = hasGradient || _hasGradient.GetValueOrDefault(term);
     }
 }

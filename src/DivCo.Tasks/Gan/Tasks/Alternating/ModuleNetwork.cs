@@ -116,8 +116,9 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
     }
 
     /// <summary>Returns the gradients of those leaves that a scalar depends on.</summary>
+    /// <param name="origin">Names the scalar in an error.</param>
     /// <exception cref="TrainingConfigException">The backward pass has thrown.</exception>
-    public List<Tensor> Differentiate(Tensor scalar, Tensor[] leaves, bool keepsGraph = false)
+    public List<Tensor> Differentiate(Tensor scalar, string origin, Tensor[] leaves, bool keepsGraph = false)
     {
         if (!scalar.requires_grad)
         {
@@ -129,7 +130,7 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
             LibTorch.OnThisThread(() =>
                 Class.Run(
                     _task.Device,
-                    () => "in the backward pass",
+                    () => $"in the backward pass of {origin}",
                     () =>
                     {
                         autograd.backward(scalar, retain_graph: keepsGraph, inputs: leaves);
