@@ -102,7 +102,7 @@ internal sealed class BareTraining : IDisposable
             }
 
             var part = _state.Task.Device.Empty([layout.Length]).fill_(_nothing);
-            layout.AddGradient(part, roots, gradients);
+            layout.AddGradients(part, backward => backward(roots, gradients));
             layout.AddStatistics(part, output.NormStatistics, term: null);
             return part;
         }

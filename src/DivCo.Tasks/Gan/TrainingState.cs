@@ -266,6 +266,11 @@ internal sealed class TrainingState : IDisposable
             return tensors.Buffer.mul(Rest).add_(mean, Momentum);
         }
 
+        if (layout.Tensors.All(tensor => tensor.Update == StateUpdate.Sum))
+        {
+            return tensors.Buffer.add(mean);
+        }
+
         var changed = tensors.Buffer.clone();
         for (var i = 0; i < layout.Tensors.Count; i++)
         {

@@ -103,7 +103,7 @@ public sealed class Modes : LabelledImages
             _noise.Uniforms(time: 0, (uint)(_first + index), (uint)(start / NoiseBlock), uniforms[..block.Length]);
             for (int i = 0; i < block.Length; i++)
             {
-                block[i] = (float)Math.Clamp(block[i] + (NoiseAmplitude * ((2 * uniforms[i]) - 1)), -1, 1);
+                block[i] = (float)double.ClampNative(block[i] + (NoiseAmplitude * ((2 * uniforms[i]) - 1)), -1, 1);
             }
         }
     }

@@ -131,7 +131,7 @@ internal sealed class ModuleInstance : IDisposable
     {
         foreach (var (name, buffer) in Buffers)
         {
-            using var copy = values![name].to_type(buffer.dtype, copy: true);
+            using var copy = SmallCopies.Create(values![name], buffer.dtype);
             LibTorch.Swap(buffer, copy);
         }
     }
@@ -194,7 +194,7 @@ internal sealed class ModuleInstance : IDisposable
     /// <summary>Returns what the results should have been. Null if they fit.</summary>
     private string? FindMisfit(Tensor?[] results, Tensor conditions)
     {
-        var rows = conditions.shape[0];
+        var rows = conditions.Shape[0];
 
         // A trial with a lower precision gets results of that type.
         var areNumbers = Array.TrueForAll(results, result =>
@@ -205,15 +205,15 @@ internal sealed class ModuleInstance : IDisposable
             var model = _recipe.Config.Model;
             long[] shape = _recipe.HasClasses
                 ? [rows, .. model.ImageSize.Shape(model.Channels)]
-                : [rows, model.Channels, .. conditions.shape[2..]];
-            return areNumbers && results[0]!.shape.SequenceEqual(shape)
+                : [rows, model.Channels, .. conditions.Shape[2..]];
+            return areNumbers && results[0]!.Shape.SequenceEqual(shape)
                 ? null
                 : $"images Float32 [{string.Join(", ", shape)}]";
         }
 
         // With one row, squeeze() leaves no dimension for it.
         var haveRows =
-            areNumbers && Array.TrueForAll(results[..2], result => rows == 1 || result!.shape.FirstOrDefault() == rows);
+            areNumbers && Array.TrueForAll(results[..2], result => rows == 1 || result!.Shape.FirstOrDefault() == rows);
         return haveRows ? null : $"logits and features, both Float32 [{rows}, ...], and any further results in Float32";
     }
 }

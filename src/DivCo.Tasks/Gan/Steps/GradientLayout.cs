@@ -8,11 +8,14 @@ namespace DivCo.Tasks.Gan;
 /// other. Then come the batch norm statistics of each network call that updates running statistics.
 /// If the update has a contrastive term, its value comes last, to be reported as a metric.
 /// </summary>
-internal sealed class GradientLayout
+internal sealed class GradientLayout : IDisposable
 {
     private readonly GanUpdate _update;
     private readonly Place[] _leaves;
     private readonly int _termOffset;
+
+    /// <summary>The parameters' places in the sums of <see cref="AddGradient"/>, by the sums' addresses.</summary>
+    private readonly Dictionary<nint, Tensor[]> _places = [];
 
     public GradientLayout(GanUpdate update)
     {
@@ -48,34 +51,25 @@ internal sealed class GradientLayout
     /// Runs a backward pass that adds each gradient straight to its place in a tensor of this layout. So the gradient of a whole network never exists
     /// a second time. The places of parameters that the pass doesn't use stay as they are.
     /// </summary>
+    /// <param name="sum">One of a few tensors that all updates use. This object keeps their memory.</param>
     /// <param name="gradients">The gradient of the loss with respect to each output.</param>
-    public void AddGradient(Tensor sum, IList<Tensor> outputs, IList<Tensor> gradients) =>
-        AddGradients(sum, backward => backward(outputs, gradients));
+    public void AddGradient(Tensor sum, IList<Tensor> outputs, IList<Tensor> gradients)
+    {
+        var address = LibTorch.Pointer(sum);
+        if (!_places.TryGetValue(address, out var places))
+        {
+            places = _places[address] = Array.ConvertAll(CreatePlaces(sum), place => place.DetachFromDisposeScope());
+        }
 
-    /// <summary>Like <see cref="AddGradient"/>, but for several backward passes, whose gradients are added one after the other.</summary>
+        RunPasses(places, backward => backward(outputs, gradients));
+    }
+
+    /// <summary>Like <see cref="AddGradient"/>, but for any sum, and for several backward passes, whose gradients are added one after the other.</summary>
     /// <param name="runPasses">Calls its argument with the outputs and their gradients of each pass.</param>
     public void AddGradients(Tensor sum, Action<Action<IList<Tensor>, IList<Tensor>>> runPasses)
     {
-        try
-        {
-            var start = sum.storage_offset();
-            foreach (var (leaf, shape, strides, offset) in _leaves)
-            {
-                using var place = sum.as_strided(shape, strides, start + offset);
-                leaf.grad = place;
-            }
-
-            // Otherwise, all trials of a GPU would share one thread for their backward passes.
-            var leaves = Array.ConvertAll(_leaves, each => each.Leaf);
-            runPasses(
-                (outputs, gradients) =>
-                    LibTorch.OnThisThread(() => autograd.backward(outputs, gradients, inputs: leaves))
-            );
-        }
-        finally
-        {
-            Array.ForEach(_leaves, each => each.Leaf.grad = null);
-        }
+        using var scope = NewDisposeScope();
+        RunPasses(CreatePlaces(sum), runPasses);
     }
 
     /// <summary>Adds the values that follow the gradient to a tensor of this layout.</summary>
@@ -130,6 +124,42 @@ internal sealed class GradientLayout
 
     /// <summary>Returns the contrastive term, added up over all slices of the batch, [1]. Null if the update has none.</summary>
     public Tensor? Term(Tensor sum) => _update.HasSliceTerm ? sum.narrow(0, _termOffset, 1) : null;
+
+    public void Dispose()
+    {
+        foreach (var place in _places.Values.SelectMany(places => places))
+        {
+            place.Dispose();
+        }
+    }
+
+    private Tensor[] CreatePlaces(Tensor sum)
+    {
+        var start = sum.storage_offset();
+        return Array.ConvertAll(_leaves, each => sum.as_strided(each.Shape, each.Strides, start + each.Offset));
+    }
+
+    private void RunPasses(Tensor[] places, Action<Action<IList<Tensor>, IList<Tensor>>> runPasses)
+    {
+        var leaves = Array.ConvertAll(_leaves, each => each.Leaf);
+        try
+        {
+            foreach (var (leaf, place) in leaves.Zip(places))
+            {
+                leaf.grad = place;
+            }
+
+            // Otherwise, all trials of a GPU would share one thread for their backward passes.
+            runPasses(
+                (outputs, gradients) =>
+                    LibTorch.OnThisThread(() => autograd.backward(outputs, gradients, inputs: leaves))
+            );
+        }
+        finally
+        {
+            Array.ForEach(leaves, leaf => leaf.grad = null);
+        }
+    }
 
     /// <summary>A parameter, and the place of its gradient in the sum.</summary>
     private sealed record Place(Tensor Leaf, long[] Shape, long[] Strides, int Offset);

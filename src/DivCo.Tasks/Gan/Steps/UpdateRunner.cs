@@ -82,6 +82,10 @@ internal sealed class UpdateRunner : IDisposable
     {
         _ranks.Dispose();
         _gradient.Dispose();
+        foreach (var layout in _layouts.Values)
+        {
+            layout.Dispose();
+        }
     }
 
     /// <summary>Runs the forward passes of this rank's shards, exchanges their outputs, and then adds up the shards' gradients.</summary>

@@ -186,7 +186,7 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
         using var _ = no_grad();
         foreach (var (name, buffer) in _training.Buffers)
         {
-            changes.Constants[name].copy_(buffer);
+            SmallCopies.Copy(from: buffer, to: changes.Constants[name]);
         }
 
         changes.Buffer.sub_(before.Buffer);
