@@ -83,6 +83,9 @@ public enum LossFault
     SeveralOutputs,
     FreedGraph,
     NoSecondDerivative,
+    KeepsResult,
+    Freezes,
+    Evaluates,
 }
 
 /// <summary>A loss term with one of the mistakes that users make.</summary>
@@ -91,6 +94,7 @@ public sealed class FaultyLosses : Module
     private readonly LossFault mistake;
     private readonly Linear head = Linear(1, 1);
     private int calls;
+    private Tensor? mean;
 
     public FaultyLosses(LossFault mistake)
         : base(nameof(FaultyLosses))
@@ -100,12 +104,23 @@ public sealed class FaultyLosses : Module
         RegisterComponents();
     }
 
-    public Tensor GeneratorSize(Tensor fakes)
+    public Tensor GeneratorSize(Tensor fakes, Module discriminator)
     {
         var size = fakes.abs().mean();
-        if (mistake == LossFault.Backward)
+        switch (mistake)
         {
-            autograd.backward(size, retain_graph: true);
+            case LossFault.Backward:
+                autograd.backward(size, retain_graph: true);
+                break;
+            case LossFault.KeepsResult:
+                mean = (size.detach() + (mean ?? 0)) / 2;
+                break;
+            case LossFault.Freezes:
+                discriminator.parameters().First().requires_grad = false;
+                break;
+            case LossFault.Evaluates:
+                discriminator.eval();
+                break;
         }
 
         return mistake switch
@@ -126,6 +141,25 @@ public sealed class FaultyLosses : Module
 
     private static Tensor Slope(Tensor output, Tensor input) =>
         autograd.grad([output], [input], retain_graph: true, create_graph: true)[0].square().sum();
+}
+
+/// <summary>A term that changes its images in place.</summary>
+public sealed class Overwriting() : Module(nameof(Overwriting))
+{
+    public Tensor DiscriminatorSize(Tensor reals, Tensor fakes, Tensor realLogits)
+    {
+        reals.detach().zero_();
+        fakes.detach().zero_();
+        return realLogits.square();
+    }
+
+    public Tensor GeneratorDistance(Tensor reals, Tensor fakes) => l1_loss(fakes, reals);
+}
+
+/// <summary>A term that begins after a warm-up.</summary>
+public sealed class Late() : Module(nameof(Late))
+{
+    public Tensor GeneratorSize(Tensor fakes, int step) => step < 1000 ? tensor(0f) : fakes.abs().mean();
 }
 
 public sealed class Misnamed() : Module(nameof(Misnamed))

@@ -68,17 +68,30 @@ internal sealed class NetworkClass
         {
             device.ThrowIfLost();
             var cause = e is TypeInitializationException { InnerException: { } inner } ? inner : e;
-            var frames = (cause.StackTrace ?? "")
-                .Split('\n')
-                .TakeWhile(frame => !frame.Contains($" {typeof(NetworkClass).Namespace}.", StringComparison.Ordinal));
             var headline =
-                $"trial.{Role.Path}: {Name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}";
-            throw new TrainingConfigException(string.Join('\n', frames.Prepend(headline)));
+                $"trial.{Role.Path}: {Name} threw {cause.GetType().Name} {describe()}: {TorchError.Describe(cause)}{Advise(cause)}";
+            throw new TrainingConfigException(string.Join('\n', ListFrames(cause).Prepend(headline)));
         }
     }
 
     /// <param name="reason">Completes a sentence about the class.</param>
     public TrainingConfigException Refuse(string reason) => new($"trial.{Role.Path}: {Name} {reason}.");
+
+    /// <summary>Lists the lines of a stack trace, without divco's own calls and their reflection.</summary>
+    private static IEnumerable<string> ListFrames(Exception error)
+    {
+        string[] reflection = [" System.Reflection.", " System.RuntimeMethodHandle.", " InvokeStub_"];
+        return (error.StackTrace ?? "")
+            .Split('\n')
+            .TakeWhile(frame => !frame.Contains($" {typeof(NetworkClass).Namespace}.", StringComparison.Ordinal))
+            .Where(frame => !Array.Exists(reflection, name => frame.Contains(name, StringComparison.Ordinal)));
+    }
+
+    /// <summary>Explains an error that the user's code doesn't have in a plain loop without dispose scopes. Empty for all others.</summary>
+    private static string Advise(Exception error) =>
+        error.Message.StartsWith("Tensor invalid", StringComparison.Ordinal)
+            ? " divco disposes all tensors that a call creates; create those that you keep in the constructor, and change them in place, as with copy_."
+            : "";
 
     private ConstructorInfo ChooseConstructor(List<Type> types)
     {

@@ -118,6 +118,26 @@ public sealed class OwnLossTests
         Assert.True(expected.allclose(u, atol: 1e-5));
     }
 
+    [Fact]
+    public void A_term_that_overwrites_its_images_leaves_those_of_the_next_update_alone()
+    {
+        using var scope = NewDisposeScope();
+        using var task = CreateTask(""" "model": {"losses": "Overwriting"}, "shards": {"data": 1} """);
+        task.Begin(step: 0);
+        var alone = ExactGradient.OfShards(task, task.Updates[1]);
+
+        task.Begin(step: 0);
+        task.Updates[0].Forward(shard: 0);
+        Assert.Equal(alone, ExactGradient.OfShards(task, task.Updates[1]));
+    }
+
+    [Fact]
+    public void A_term_may_begin_after_the_last_step_of_a_short_trial()
+    {
+        var config = OwnTrials.Config("Painter", "Critic", """ "model": {"losses": "Late"} """);
+        Assert.Null(Record.Exception(() => FirstSteps.Try(config, condition: [10])));
+    }
+
     [Theory]
     [InlineData("Misnamed", "", "GradientPenalty", "make it private")]
     [InlineData("UnknownInput", "", "pictures in GeneratorSize", "reals, fakes")]
@@ -151,6 +171,9 @@ public sealed class OwnLossTests
     [InlineData("several_outputs", "in GeneratorSize", "scalar outputs", "Losses.cs:line")]
     [InlineData("freed_graph", "backward pass of GeneratorSize", "retain_graph")]
     [InlineData("no_second_derivative", "backward pass of GeneratorSize", "_cdist_backward")]
+    [InlineData("keeps_result", "in GeneratorSize", "divco disposes", "copy_")]
+    [InlineData("freezes", "requires_grad, in GeneratorSize")]
+    [InlineData("evaluates", "another mode", "in GeneratorSize")]
     public void A_term_that_would_train_wrongly_is_refused(string mistake, params string[] parts)
     {
         var config = OwnTrials.Config(
@@ -160,6 +183,7 @@ public sealed class OwnLossTests
         );
         var error = Assert.Throws<TrainingConfigException>(() => FirstSteps.Try(config, condition: [10]));
         Assert.Mentions(error.Message, parts);
+        Assert.DoesNotContain("System.Reflection", error.Message);
     }
 
     private static GanTask CreateTask(string fields) =>

@@ -33,6 +33,7 @@ internal sealed class ModuleLosses : ModuleNetwork
     public Tensor Compute(LossMethod term, object[] arguments, ulong seed, Func<Tensor[]> listLeaves)
     {
         var module = Lend(Buffers);
+        var switches = _hasGradient is null ? null : ReadSwitches(arguments);
         Tensor? result = null;
 
         // A term may take a gradient itself.
@@ -55,13 +56,14 @@ internal sealed class ModuleLosses : ModuleNetwork
         var mean = result.to(float64).mean();
         if (_hasGradient is not null)
         {
+            RequireSameSwitches(term, switches!, ReadSwitches(arguments));
             NoteGradient(term, mean, listLeaves());
         }
 
         return mean;
     }
 
-    /// <summary>Runs steps, and refuses a term that trains nothing in any of them.</summary>
+    /// <summary>Runs steps, and refuses a term that trains nothing in any of them, unless it takes the step.</summary>
     /// <exception cref="TrainingConfigException">A term has no gradient.</exception>
     public void RequireEffective(Action steps)
     {
@@ -77,6 +79,31 @@ internal sealed class ModuleLosses : ModuleNetwork
         }
     }
 
+    /// <summary>Returns the mode of each layer, and <c>requires_grad</c> of each parameter, for the networks among a term's arguments.</summary>
+    private static bool[] ReadSwitches(object[] arguments) =>
+        [
+            .. arguments
+                .OfType<nn.Module>()
+                .SelectMany(network =>
+                    network
+                        .modules()
+                        .Prepend(network)
+                        .Select(layer => layer.training)
+                        .Concat(network.parameters().Select(parameter => parameter.requires_grad))
+                ),
+        ];
+
+    private void RequireSameSwitches(LossMethod term, bool[] before, bool[] after)
+    {
+        if (!before.SequenceEqual(after))
+        {
+            throw Class.Refuse(
+                $"leaves a network in another mode, or with another requires_grad, in {term.Method.Name}; "
+                    + "restore what it had before the term returns. You needn't freeze a network, because a term only trains the one in its name"
+            );
+        }
+    }
+
     private void NoteGradient(LossMethod term, Tensor value, Tensor[] leaves)
     {
         if (Array.Exists(leaves, leaf => leaf.grad is not null))
@@ -87,6 +114,9 @@ internal sealed class ModuleLosses : ModuleNetwork
         }
 
         var hasGradient = Differentiate(value, term.Method.Name, leaves, keepsGraph: true).Count > 0;
-        _hasGradient![term] = hasGradient || _hasGradient.GetValueOrDefault(term);
+
+        // A term that knows the step may train in others than the tried ones, as after a warm-up.
+        var mayBeWaiting = term.Inputs.Contains(LossInput.Step);
+        _hasGradient![term] = hasGradient || mayBeWaiting || _hasGradient.GetValueOrDefault(term);
     }
 }

@@ -40,12 +40,12 @@ internal sealed class WholeDiscriminatorUpdate(AlternatingTask task, int turn, F
         var ofFakes = batches.Tensors.DrawAugmentation(real: false);
 
         // A penalty needs the gradient of the logits with respect to their images.
-        var originals = batches.Tensors.Reals.detach().requires_grad_(R1 > 0 || _own.Exist);
+        var originals = Separate(batches.Tensors.Reals).requires_grad_(R1 > 0 || _own.Exist);
         var reals = batches.Judge(ShardBatches.Reals, originals, ofReals, NetworkCall.JudgeReals);
         var fakes = Array.ConvertAll(batches.Judged, batch =>
             batches.Judge(
                 batch,
-                batches.Generate(batch).detach().requires_grad_(_own.Exist),
+                Separate(batches.Generate(batch)).requires_grad_(_own.Exist),
                 ofFakes,
                 NetworkCall.JudgeFakes
             )
@@ -79,4 +79,10 @@ internal sealed class WholeDiscriminatorUpdate(AlternatingTask task, int turn, F
 
         return [.. terms, .. _own.CreateTerms(means)];
     }
+
+    /// <summary>
+    /// Returns images without their graph. The user's terms get a copy, because they may change it in place. The generator's update would see that
+    /// change, unless a worker repeats it after a failure.
+    /// </summary>
+    private Tensor Separate(Tensor images) => _own.Exist ? images.detach().clone() : images.detach();
 }
