@@ -26,7 +26,8 @@ public static class FinalSweep
         // The command needs to know the task and the images before it can inherit anything.
         var inherited = Inheritance.ListOffered(source).Except(["task", "dataset.name", DatasetFields.Path]);
         string[] outdated = ["origin", Inheritance.Path, OwnNetworkFields.Assembly];
-        return OpenFields.Without(spec, [.. inherited, .. outdated, trial.HasEpochs ? "steps" : EpochFields.Path]);
+        var length = trial.HasEpochs ? "steps" : EpochFields.Path;
+        return OpenFields.Without(spec, [.. inherited, .. outdated, length, .. ListUnwantedDefaults(spec)]);
     }
 
     /// <summary>Returns the steps to offer for a sweep's best trial. Null unless it has won a finished search of a built-in task, and can train on.</summary>
@@ -38,5 +39,13 @@ public static class FinalSweep
             && TrainingWay.Of(sweep.Spec) == TrainingWay.BuiltIn;
         var steps = (int)Math.Min((long)TimesLonger * best.Steps, EpochFields.MostSteps);
         return isWinner && steps > best.Steps ? steps : null;
+    }
+
+    /// <summary>Lists the defaults that mustn't look as if the user had set them. Own loss terms may replace <c>adversarial</c>, and then refuse it.</summary>
+    private static string[] ListUnwantedDefaults(SweepSpec spec)
+    {
+        string[] paths = ["adversarial"];
+        var defaults = ResolvedSpec.Of(OpenFields.Without(spec, paths)).Complete.Trial;
+        return spec.Trial.Model.HasLosses && spec.Trial.Adversarial == defaults.Adversarial ? paths : [];
     }
 }

@@ -1,3 +1,4 @@
+using DivCo.Api.V1;
 using DivCo.Engine.Training;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Gan;
@@ -136,6 +137,21 @@ public sealed class OwnLossTests
     {
         var config = OwnTrials.Config("Painter", "Critic", """ "model": {"losses": "Late"} """);
         Assert.Null(Record.Exception(() => FirstSteps.Try(config, condition: [10])));
+    }
+
+    [Theory]
+    [InlineData("Penalties", "")]
+    [InlineData("Late", """, "adversarial": "lsgan" """)]
+    public void The_winner_of_a_search_trains_on_with_its_adversarial_loss(string losses, string fields)
+    {
+        var given = OwnTrials.Spec("Painter", "Critic", $$""" "model": {"losses": "{{losses}}"} {{fields}}""");
+        var search = Resolve(given, source: null);
+        var winner = new SourceSettings(new() { Spec = search }, new());
+        var final = Resolve(FinalSweep.Create(winner, "search/0"), winner);
+        Assert.Equal(search.Trial.Adversarial, final.Trial.Adversarial);
+
+        static SweepSpec Resolve(SweepSpec given, SourceSettings? source) =>
+            NetworkCheck.Resolve(ResolvedSpec.Of(OpenFields.FillNew(given, source))).Complete;
     }
 
     [Theory]
