@@ -14,9 +14,10 @@ internal static class SweepLocation
             return CreateCommandsForResults(arguments.GetValue(Arguments.Results)!, arguments);
         }
 
-        return arguments.IsGiven(Arguments.Server)
+        var commands = arguments.IsGiven(Arguments.Server)
             ? NextCommands.ForServer(arguments.GetValue(Arguments.Server)!)
             : new() { Results = Arguments.NamesServer(arguments) ? null : Arguments.UsualResults };
+        return AddNetworks(commands, arguments);
     }
 
     /// <summary>Returns the commands for a results folder, even if a server is set.</summary>
@@ -24,6 +25,22 @@ internal static class SweepLocation
     {
         var results = Path.GetFullPath(folder);
         var isDefault = results == Path.GetFullPath(Arguments.UsualResults) && !Arguments.NamesServer(arguments);
-        return new(isDefault ? "" : $" --results {Display.QuotePath(results)}") { Results = results };
+        var place = isDefault ? "" : $" --results {Display.QuotePath(results)}";
+        return AddNetworks(new(place) { Results = results }, arguments);
+    }
+
+    /// <summary>Passes <c>--networks</c> on to the commands that take it, because they can't find the user's classes without it.</summary>
+    private static NextCommands AddNetworks(NextCommands commands, ParseResult arguments)
+    {
+        if (arguments.GetValue(Arguments.Networks) is not { } folder)
+        {
+            return commands;
+        }
+
+        var takers =
+            from command in arguments.RootCommandResult.Command.Subcommands
+            where command.Options.Contains(Arguments.Networks)
+            select command.Name;
+        return commands.WithOption($"{Arguments.Networks.Name} {Display.QuotePath(Path.GetFullPath(folder))}", takers);
     }
 }

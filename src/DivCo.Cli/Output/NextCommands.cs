@@ -11,10 +11,18 @@ internal sealed class NextCommands(string place = "")
     /// <summary>The folder in which <c>divco run</c> would train with these options. Null if they name a server.</summary>
     public string? Results { get; init; }
 
+    /// <summary>Further options, with a space in front, by the names of the commands that need them.</summary>
+    private Dictionary<string, string> Options { get; init; } = [];
+
     public static NextCommands ForServer(Uri server) => new($" --server {ShellText.Quote($"{server}")}");
 
     /// <param name="words">The command and its arguments, such as "get photos".</param>
-    public string Format(string words) => $"{Display.Program} {words}{place}";
+    public string Format(string words) =>
+        $"{Display.Program} {words}{place}{Options.GetValueOrDefault(words.Split(' ')[0])}";
+
+    /// <summary>Returns these commands, of which the named ones get one more option.</summary>
+    public NextCommands WithOption(string option, IEnumerable<string> commands) =>
+        new(place) { Results = Results, Options = commands.ToDictionary(command => command, _ => $" {option}") };
 
     public string Confirm(Sweep sweep) => Format($"extend {sweep.Id} --confirm");
 
