@@ -97,7 +97,7 @@ internal sealed record CheckedStep(PythonStep Python, ProbeResult Probe)
         trial.Evaluation = null;
         trial.Loader = null;
         var settings = SweepDocument.Write(new SweepSpec { Trial = trial });
-        var text = $"{host.HardwareClass} {host.DataloaderWorkers} {settings}";
+        var text = $"{host.HardwareClass} {host.DataloaderWorkers} {config.Step!.Rules} {settings}";
         return Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
     }
 

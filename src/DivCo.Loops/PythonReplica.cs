@@ -55,9 +55,6 @@ public sealed class PythonReplica : Replica
     /// <summary>Lines that say where the training may differ from what the step's author expects.</summary>
     public IReadOnlyList<string> Warnings => _state.Probe.Warnings;
 
-    /// <summary>The errors that only keep a new sweep from starting.</summary>
-    public IReadOnlyList<string> Refusals => _state.Probe.Refusals;
-
     /// <summary>Names of the losses in the first step, as metrics. The main loss comes first.</summary>
     public IReadOnlyList<string> LossNames => [.. _state.LossNames];
 

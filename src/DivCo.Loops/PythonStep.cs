@@ -172,7 +172,8 @@ internal sealed class PythonStep : IDisposable
             ReadsData: true,
             workers,
             config.Spec.Loader is { HasExamples: true, HasBatchSize: true } planned ? !planned.Distributed : null,
-            config.CudnnWorkspaceMib
+            config.CudnnWorkspaceMib,
+            config.Step.Rules
         );
     }
 

@@ -54,7 +54,7 @@ public sealed class LoopHalf : TrainingHalf
         CancellationToken cancel
     )
     {
-        config = config with { Step = config.Step! with { Sweep = worker.Sweep, Trust = worker.Trust } };
+        config = config with { Step = InSweep(config.Step!, worker.Sweep) with { Trust = worker.Trust } };
         var replica = new PythonReplica(config, host with { FoundReads = worker.ShareLateReads }, cancel);
         try
         {
@@ -117,7 +117,7 @@ public sealed class LoopHalf : TrainingHalf
     public override TrainingConfig LocateCode(TrainingConfig config, SweepFolder sweep, Func<string> requireBundle) =>
         config with
         {
-            Step = config.Step! with { File = requireBundle(), Sweep = sweep },
+            Step = InSweep(config.Step!, sweep) with { File = requireBundle() },
         };
 
     public override Dataset? OpenTrainingImages(TrainingConfig config) => null;
@@ -190,4 +190,11 @@ public sealed class LoopHalf : TrainingHalf
             return new PythonReplica(config, host, cancel);
         }
     }
+
+    private static PythonStepConfig InSweep(PythonStepConfig step, SweepFolder sweep) =>
+        step with
+        {
+            Sweep = sweep,
+            Rules = SweepCall.ReadRules(sweep),
+        };
 }

@@ -149,7 +149,6 @@ class Project:
         Worker.open = open_bundle
         trial = stand_in.Trial(create=None)
         worker = trial.worker
-        worker.training.training.check_start(0)
         items = json.loads(source._archive.read(bundle.DESCRIPTION))["observations"] + worker.observe()["items"]
         values = {item["name"]: item["value"] for item in items}
         values |= {"weights": worker.checksum_tensors(), "proof": trial.probed["proof"]}

@@ -66,8 +66,7 @@ def imitate_bundle(create: Create) -> Any:
         list_libraries=list,
         list_warnings=list,
         list_refusals=list,
-        list_start_refusals=list,
-        is_strict=True,
+        list_library_refusals=list,
         rules=2,
         list_scripts=list,
         expect=lambda *_: None,
@@ -111,6 +110,7 @@ class Trial:
         dataloader_workers: int | None = None,
         shuffles: bool = False,
         folder: pathlib.Path | None = None,
+        rules: int = 2,
     ):
         self.folder = folder
         self.shards = shards
@@ -135,6 +135,7 @@ class Trial:
             "dataloader_workers": dataloader_workers,
             "takes_turns": None,
             "cudnn_workspace_mib": None,
+            "rules": rules,
         }
         if folder:
             send(self.worker.expect_files, use="trial", ledgers=read_ledgers(folder), trial=str(folder))

@@ -23,7 +23,7 @@ import pytest
 import torch
 import workspace
 from divco._bundle import bundle, digests
-from divco._program import Json, find_program
+from divco._program import Json
 from earlier_build import INTERRUPTED_AT, LOCAL, LOCAL_KINDS, OWN_NETWORKS, STEPS, ask, call
 from PIL import Image
 from safetensors.torch import load_file
@@ -375,11 +375,8 @@ class TestLocalKinds:
 
     @pytest.fixture(scope="class")
     def finished(self, archive: Archive) -> dict[str, Json]:
-        """The interrupted trial of each kind, once it has finished. The command's --inexact is for other machines."""
-        archive.repeat([kind for kind in LOCAL_KINDS if kind != "files"])
-        resume = [find_program(), "resume", archive.get_id("files"), "--devices=cpu:1", "--trust-code", "--inexact"]
-        workspace.check_output(resume, cwd="project")
-        archive.assert_settings_are_kept()
+        """The interrupted trial of each kind, once it has finished."""
+        archive.repeat(list(LOCAL_KINDS))
         return {kind: archive.read_sweep(kind)["status"]["trials"][0] for kind in LOCAL_KINDS}
 
     def test_finished_sweeps_keep_their_settings_and_results(self, archive: Archive) -> None:

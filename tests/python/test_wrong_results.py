@@ -19,7 +19,7 @@ from divco._core.errors import StepError
 from divco._script.calls import bind
 from forked_shards import Shard, run_shards
 from observed_project import Project, write_step
-from stand_in import STEPS, Trial, imitate_bundle
+from stand_in import STEPS, Trial
 from torch import nn
 from torch.utils.data import DataLoader, Dataset, DistributedSampler, IterableDataset, SubsetRandomSampler
 
@@ -277,23 +277,8 @@ class TestLengths:
         def use(loader, *_):
             return len(loader)
 
-        stored = imitate_bundle(stepping(use, keep=len))
-        stored.rules = 1
-        assert not start_two_shards(stored, steps=2)
+        assert not start_two_shards(stepping(use, keep=len), steps=2, rules=1)
         assert not start_two_shards(stepping(use, keep=len, takes_turns=True), steps=2)
-
-    def test_the_check_returns_its_refusal_and_a_trial_with_a_checkpoint_goes_on(self):
-        def create(**options):
-            return stepping(lambda loader, *_: len(loader), **options)
-
-        def resume(seat):
-            shard = Shard(seat, create())
-            return shard.probed["refusals"], shard.load(1, checkpoint).train(3).step
-
-        checkpoint, _ = run_shards(2, lambda seat: Shard(seat, create(takes_turns=True)).train(1).save_all())
-        ([refusal], step), _ = run_shards(2, resume)
-        assert_mentions(refusal, "takes_turns")
-        assert step == 3
 
     def test_the_own_length_of_a_script_must_be_that_of_the_trial(self):
         def main(args=None, epochs=3):

@@ -93,7 +93,6 @@ public sealed record AuditResult(StateProof? Proof, string? Failure, CarriedStat
 /// <param name="Warnings">Lines that say where that may differ from what its author expects.</param>
 /// <param name="Weights">The tensors that a checkpoint's first file would have after the rehearsal.</param>
 /// <param name="Optimizer">Those of its second file.</param>
-/// <param name="Refusals">The errors that only keep a trial from starting. A child raises them before the first step.</param>
 public sealed record ProbeResult(
     IReadOnlyList<string> Curves,
     int Optimizers,
@@ -102,8 +101,7 @@ public sealed record ProbeResult(
     IReadOnlyList<string> Warnings,
     StateProof Proof,
     IReadOnlyList<TensorForm> Weights,
-    IReadOnlyList<TensorForm> Optimizer,
-    IReadOnlyList<string> Refusals
+    IReadOnlyList<TensorForm> Optimizer
 );
 
 /// <param name="Fault">Null if the shard is finite.</param>

@@ -45,6 +45,7 @@ public static class SetupRole
     /// <param name="ReadsData">False to leave the data unopened. Such a child can't train.</param>
     /// <param name="DataloaderWorkers">The <c>num_workers</c> for a Dataset without a DataLoader. Null for the default.</param>
     /// <param name="TakesTurns">True if the trial's steps were computed from its epochs for shards that share one loader. Null if they weren't computed.</param>
+    /// <param name="Rules">The <see cref="PythonStepConfig.Rules"/>. An older bundle lowers them to its own.</param>
     public sealed record Open(
         SafeFileHandle BundleFile,
         IReadOnlyDictionary<string, JsonElement> Arguments,
@@ -60,7 +61,8 @@ public static class SetupRole
         bool ReadsData,
         int? DataloaderWorkers,
         bool? TakesTurns,
-        int? CudnnWorkspaceMib
+        int? CudnnWorkspaceMib,
+        int Rules
     ) : ChildRequest<PythonStepDefinition>, IReplayed;
 
     /// <summary>Returns the files and environment variables that the step has read so far.</summary>

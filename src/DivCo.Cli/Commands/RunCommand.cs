@@ -121,7 +121,7 @@ internal sealed class RunCommand(
         return await CheckCodeAndImagesAsync(written);
     }
 
-    /// <summary>Returns a sweep's own spec.yaml with the places of its latest call.</summary>
+    /// <summary>Returns a sweep's own spec.yaml with its rules, and the places of its latest call.</summary>
     private SweepFile Locate(SweepFile file, SweepFolder sweep)
     {
         var spec = SweepCall.Read(sweep)?.Locate(file.Spec) ?? file.Spec;
@@ -130,7 +130,10 @@ internal sealed class RunCommand(
             SweepTrust.Require(spec, sweep, sweep.Root, Options.TrustsCode);
         }
 
-        return file.WithSpec(spec);
+        return file.WithSpec(spec) with
+        {
+            Rules = SweepCall.ReadRules(sweep),
+        };
     }
 
     private async Task<SweepFile> CheckCodeAndImagesAsync(SweepFile written)

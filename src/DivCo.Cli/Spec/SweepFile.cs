@@ -35,6 +35,9 @@ internal sealed record SweepFile(
     /// <inheritdoc cref="CheckedSweep.Refusals"/>
     public IReadOnlyList<Violation> Refusals { get; init; } = [];
 
+    /// <inheritdoc cref="CheckedSweep.Rules"/>
+    public int Rules { get; init; } = PythonStepConfig.LatestRules;
+
     /// <inheritdoc cref="CheckedSweep.Observations"/>
     public StepObservations? Observations { get; init; }
 
@@ -101,6 +104,7 @@ internal sealed record SweepFile(
         new(Resolved)
         {
             Refusals = Refusals,
+            Rules = Rules,
             StepSummary = StepSummary,
             Validates = Validates,
             Observations = Observations,

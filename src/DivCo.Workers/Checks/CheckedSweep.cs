@@ -18,6 +18,9 @@ public sealed record CheckedSweep(ResolvedSpec Resolved)
     /// <summary>The errors that only keep a new sweep from starting. A sweep that exists goes on despite them.</summary>
     public IReadOnlyList<Violation> Refusals { get; init; } = [];
 
+    /// <summary>The <see cref="PythonStepConfig.Rules"/> of the check. They are those of the stored sweep that the call may continue.</summary>
+    public int Rules { get; init; } = PythonStepConfig.LatestRules;
+
     /// <summary>Lines that say how the sweep's loop is trained. Empty until a child has opened it.</summary>
     public IReadOnlyList<string> StepSummary { get; init; } = [];
 

@@ -38,6 +38,9 @@ public sealed record SweepCall(string Settings)
     /// <summary>The <see cref="DivCo.Sweeps.Settings.ImageReader.Version"/> that has hashed the images in <see cref="Inputs"/>.</summary>
     public int ImageReader { get; init; }
 
+    /// <summary>The <see cref="PythonStepConfig.Rules"/> with which the sweep began. Null for the releases that stored none.</summary>
+    public int? Rules { get; init; }
+
     /// <summary>True if the call has continued trials that were trained with other code or data.</summary>
     public bool HasChanged { get; init; }
 
@@ -90,6 +93,13 @@ public sealed record SweepCall(string Settings)
     /// <inheritdoc cref="Read" path="/exception"/>
     public static TrialSpec Locate(SweepFolder sweep, TrialSpec trial) =>
         Read(sweep)?.Locate(new SweepSpec { Trial = trial }).Trial ?? trial;
+
+    /// <summary>Returns the rules of a sweep's loop. Without a record, no call has packed it anew, so its bundle decides.</summary>
+    /// <inheritdoc cref="Read" path="/exception"/>
+    public static int ReadRules(SweepFolder sweep) => Read(sweep)?.GetRules() ?? PythonStepConfig.LatestRules;
+
+    /// <summary>Returns the <see cref="Rules"/>, also for the releases that stored none.</summary>
+    public int GetRules() => Rules ?? (Build is null ? 0 : 1);
 
     /// <summary>Returns true if the user has left a field of the trial to a default or a suggestion.</summary>
     public bool LeavesOpen(string field) => Given?.Contains(field) == false;

@@ -76,11 +76,11 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         };
         try
         {
-            var step = PythonStepInputs.Observe(Parse(trial), host, cancel);
+            var step = PythonStepInputs.Observe(Parse(sweep, trial), host, cancel);
             sweep = CheckLoader(sweep, trial, step.Loader);
             sweep = AddObservations(sweep, step.Observations) with { Validates = sweep.Validates || step.Validates };
             var needsStep = !step.Validates && GoalCheck.IsSearchWithoutGoal(sweep.Resolved);
-            return GoalCheck.Apply(sweep, step.Validates, needsStep ? TryFirstStep(trial, host) : null);
+            return GoalCheck.Apply(sweep, step.Validates, needsStep ? TryFirstStep(Parse(sweep, trial), host) : null);
         }
         catch (ChildException e) when (e.IsBadRow)
         {
@@ -100,11 +100,11 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
     }
 
     /// <summary>Rehearses the first step on the CPU. Null if this machine can't.</summary>
-    private GoalCheck.FirstStep? TryFirstStep(TrialSpec trial, ChildHost host)
+    private GoalCheck.FirstStep? TryFirstStep(TrainingConfig config, ChildHost host)
     {
         try
         {
-            using var replica = new PythonReplica(Parse(trial), host, cancel);
+            using var replica = new PythonReplica(config, host, cancel);
             return new(replica.LossNames, replica.OptimizerCount);
         }
         catch (ChildException)
@@ -127,7 +127,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
             };
             try
             {
-                return PythonStepInputs.ObserveBatchSize(Parse(other), host, cancel);
+                return PythonStepInputs.ObserveBatchSize(Parse(sweep, other), host, cancel);
             }
             catch (Exception e) when (e is ChildException or TrainingConfigException)
             {
@@ -173,7 +173,8 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
                 Kill = deadline.Kill,
                 Monitor = deadline.Monitor,
             };
-            var rehearsal = Rehearse(trial, host, keepsChild: command.KeepsChild && SelectTrials(sweep).Count == 1);
+            var keepsChild = command.KeepsChild && SelectTrials(sweep).Count == 1;
+            var rehearsal = Rehearse(Parse(sweep, trial), host, keepsChild);
             if (command.KeepsChild)
             {
                 var workers = Math.Min(WorkerCount.FindLeast(resources), deviceCount);
@@ -187,8 +188,6 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
             sweep = sweep with { Validates = sweep.Validates || rehearsal.Validates };
             sweep = sweep with { StepSummary = [.. sweep.StepSummary, .. summary] };
             sweep = GoalCheck.Apply(sweep, rehearsal.Validates, rehearsal.First);
-            var refusals = rehearsal.Refusals.Select(refusal => Violation.Parse(refusal, field));
-            sweep = sweep with { Refusals = [.. sweep.Refusals, .. refusals] };
             return sweep.With(
                 CheckSampler(sweep.Spec, rehearsal),
                 rehearsal.Warnings.Select(warning => Violation.Parse(warning, field))
@@ -223,9 +222,9 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         }
     }
 
-    private Rehearsal Rehearse(TrialSpec trial, ChildHost host, bool keepsChild)
+    private Rehearsal Rehearse(TrainingConfig config, ChildHost host, bool keepsChild)
     {
-        using var replica = new PythonReplica(Parse(trial), host, cancel);
+        using var replica = new PythonReplica(config, host, cancel);
         var observations = PythonStepInputs.Observe(replica);
         if (keepsChild)
         {
@@ -235,7 +234,6 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         return new(
             replica.Summary,
             replica.Warnings,
-            replica.Refusals,
             new(replica.LossNames, replica.OptimizerCount),
             replica.Validates,
             replica.HasSampler,
@@ -245,14 +243,17 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
         );
     }
 
-    private TrainingConfig Parse(TrialSpec trial) => TrainingConfig.Parse(trial, command.LocateTrusted);
+    private TrainingConfig Parse(CheckedSweep sweep, TrialSpec trial)
+    {
+        var config = TrainingConfig.Parse(trial, command.LocateTrusted);
+        return config with { Step = config.Step! with { Rules = sweep.Rules } };
+    }
 
     private void Warn(string alert) => command.WriteWarning($"the loop {alert}");
 
     private sealed record Rehearsal(
         IReadOnlyList<string> Summary,
         IReadOnlyList<string> Warnings,
-        IReadOnlyList<string> Refusals,
         GoalCheck.FirstStep First,
         bool Validates,
         bool HasSampler,

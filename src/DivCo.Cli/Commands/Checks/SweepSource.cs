@@ -137,6 +137,7 @@ internal sealed record SweepSource(
         var file = SpecInput.RequireFolders(draft.Fill(values).Resolve(), CommandLine);
         var chosen = values.Select(field => KeyValuePair.Create(field.Key, SettingChange.Show(field.Value)));
         file = file with { Suggestions = file.Suggestions.UnionBy(chosen, field => field.Key).ToDictionary() };
+        file = file with { Rules = Continued?.Call.GetRules() ?? file.Rules };
         file = OwnNetworkCheck.Resolve(file, SpecInput.IsForCluster(CommandLine));
         return file.Errors.Count > 0 ? file : file with { Refusals = SweepSpecRules.Refusals(file.Resolved) };
     }

@@ -36,14 +36,15 @@ internal sealed class SweepFinder(
             .Where(old => source.Resume.Mode != Resume.No && (source.Resume.Mode != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
-    /// <summary>Returns the call's source with the <see cref="OpenFields"/> of the sweep that it might continue.</summary>
+    /// <summary>Returns the call's source with the <see cref="OpenFields"/> and the rules of the sweep that it might continue.</summary>
     public async Task<SweepSource> KeepChoicesAsync()
     {
         // With start_from, a file may be valid only with the values that its sweep has inherited.
         var file = source.Resolve();
         var hasStart = file.Spec.Trial is { HasStartFrom: true };
         var mayBeValid = file.Errors.Count == 0 || (hasStart && ChosenId is not null);
-        if (!mayBeValid || !OpenFields.ApplyTo(file.Spec))
+        var isLoop = PythonStepFields.ListSteps(file.Spec).Any();
+        if (!mayBeValid || !(isLoop || OpenFields.ApplyTo(file.Spec)))
         {
             return source;
         }
@@ -93,6 +94,10 @@ internal sealed class SweepFinder(
             SpecInput.ThrowIfRefused(file, terminal);
         }
 
+        call = call with
+        {
+            Rules = decision.Action == CallAction.Begin ? PythonStepConfig.LatestRules : old?.Call.GetRules(),
+        };
         if (decision is { Action: CallAction.Continue, Sweep.MayDifferByUpgrade: true })
         {
             // The user vouches that only divco has changed, and nothing is left to train.

@@ -8,11 +8,17 @@ namespace DivCo.Sweeps.Settings;
 /// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>
 public sealed record PythonStepConfig(string File)
 {
+    /// <summary>The <see cref="Rules"/> of a new sweep.</summary>
+    public const int LatestRules = 2;
+
     /// <summary>The arguments of <c>main</c> or of the class, by name.</summary>
     public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
 
     /// <summary>The sweep whose stored inputs the step gets. Null to read all files as they are now.</summary>
     public SweepFolder? Sweep { get; init; }
+
+    /// <summary>The number of the rules by which divco trains or refuses the loop. A stored sweep keeps its own: see <c>Bundle.rules</c> in Python.</summary>
+    public int Rules { get; init; } = LatestRules;
 
     /// <summary>Decides which of the stored inputs the step may get.</summary>
     public Trust Trust { get; init; } = Trust.User;

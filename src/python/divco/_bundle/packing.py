@@ -155,7 +155,6 @@ def pack(request: Request, imported_files: Sequence[str] | None = None) -> Packe
         "switches": values if request.is_step else {},
         "names_other_gpu": any(map(_OTHER_GPU.fullmatch, identity.texts)),
         "variables": variables,
-        "is_strict": True,
         "rules": 2,
     }
     if request.is_step and imported_files is None:

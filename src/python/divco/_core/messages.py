@@ -185,7 +185,6 @@ class ProbeResult(TypedDict):
     proof: StateProof
     weights: list[TensorForm]
     optimizer: list[TensorForm]
-    refusals: list[str]
 
 
 class ChecksRole(Protocol):
@@ -390,6 +389,7 @@ class SetupRole(Protocol):
         dataloader_workers: int | None,
         takes_turns: bool | None,
         cudnn_workspace_mib: int | None,
+        rules: int,
     ) -> PythonStepDefinition: ...
 
     def open_features(self, *, file: File, is_code: bool, device: ChildDevice, channels: int) -> None: ...

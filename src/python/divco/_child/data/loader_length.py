@@ -25,15 +25,9 @@ _MOST_VARIABLES = 200
 
 
 class LengthCalls:
-    """The calls of `len` in the user's own code. Only the end of the setup shows which loader has the training data.
+    """The calls of `len` in the user's own code. Only the end of the setup shows which loader has the training data."""
 
-    Args:
-        start_refusals: Gets an error about the setup or about the first rehearsal.
-    """
-
-    def __init__(self, start_refusals: list[str]):
-        self._start_refusals = start_refusals
-        self._is_collecting = False
+    def __init__(self) -> None:
         self._asked: dict[int, tuple[object, str]] = {}
         self._forbidden: list[Any] = []
         self._turns = 1
@@ -47,34 +41,28 @@ class LengthCalls:
                     stack.enter_context(Replacing(kind, __len__=self._wrap(kind.__len__)))
             yield
 
-    def forbid(self, feed: Feed, module: nn.Module) -> None:
-        """Checks the setup. From now on, `refusing` checks the steps."""
+    def forbid(self, feed: Feed, module: nn.Module) -> list[str]:
+        """Returns the refusal of the setup, if it has one. From now on, `refusing` checks the steps."""
         self._turns = feed.plan.turns
         if self._turns == 1 or feed.source.is_shuffled_by_divco or getattr(module, "divco_takes_turns", True):
-            return
+            return []
         loaders = feed.source.list_loaders()
         parts = [part for loader in loaders for part in objects.list_loader_parts(loader) if hasattr(part, "__len__")]
         if feed.objects.changes or any(id(part) not in feed.objects.unshared for part in parts):
             self._forbidden = parts  # otherwise, no step can reach them
         reasons = [*self._list_calls(loaders), *_list_counts(module, feed.plan)]
-        self._start_refusals += map(self._explain, reasons[:1])
-
-    def collecting(self) -> Replacing:
-        """Surrounds the first rehearsal, in which `refusing` raises nothing."""
-        return Replacing(self, _is_collecting=True)
+        return [self._explain(reason) for reason in reasons[:1]]
 
     def refusing(self) -> contextlib.AbstractContextManager[None]:
         """Surrounds the body and the validation. Raises StepError if they ask for a length of the training data."""
-        return self._refusing() if self._forbidden and not self._start_refusals else NOTHING
+        return self._refusing() if self._forbidden else NOTHING
 
     @contextlib.contextmanager
     def _refusing(self) -> Iterator[None]:
         with self.watching(set(map(type, self._forbidden))):
             yield
         if calls := self._list_calls(self._forbidden):
-            if not self._is_collecting:
-                raise StepError(self._explain(calls[0]))
-            self._start_refusals.append(self._explain(calls[0]))
+            raise StepError(self._explain(calls[0]))
         self._asked.clear()
         self._forbidden = [part for part in self._forbidden if type(part) is not Tensor]  # that would slow each step
 

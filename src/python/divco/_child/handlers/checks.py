@@ -13,7 +13,6 @@ from divco._child.checks.memo_audit import MemoAudit
 from divco._child.checks.nan_experiments import Experiment, examine_step
 from divco._child.checks.nan_tracing import TimeLimitError
 from divco._child.checks.rehearsals import Rehearsals
-from divco._child.data.loader_length import LengthCalls
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory, interruption
 from divco._child.process.device import Device
@@ -40,7 +39,6 @@ class Checks(messages.ChecksRole):
     rehearsals: Rehearsals
     constructor: Constructor
     device: Device
-    length_calls: LengthCalls
     first_proof: messages.StateProof | None = None
     _originals_file: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
 
@@ -94,15 +92,14 @@ class Checks(messages.ChecksRole):
             idle[:] = made_up.list_idle()
 
         training.peek(0)
-        with self.length_calls.collecting():
-            with self.constructor.source.reads.watch_variables():
-                rounding = made_up.check_rounding()
-                proof = self.rehearsals.rehearse(0, observe, prepare)
-            for entry in idle:
-                made_up.check_state(entry)
-            self.state.wrappers.is_complete = True
-            self.first_proof = proof if is_new_child else None
-            self.device.check()
+        with self.constructor.source.reads.watch_variables():
+            rounding = made_up.check_rounding()
+            proof = self.rehearsals.rehearse(0, observe, prepare)
+        for entry in idle:
+            made_up.check_state(entry)
+        self.state.wrappers.is_complete = True
+        self.first_proof = proof if is_new_child else None
+        self.device.check()
         length = self.constructor.length
         rare = training.validation.list_warnings(length.steps, length.epochs)
         return {
@@ -114,7 +111,6 @@ class Checks(messages.ChecksRole):
             "proof": proof,
             "weights": files[0],
             "optimizer": files[1],
-            "refusals": training.start_refusals,
         }
 
     def learn_wrappers(self) -> None:
@@ -138,7 +134,6 @@ class Checks(messages.ChecksRole):
             return self.rehearsals.prove_trained()
 
     def audit(self, *, step: int, may_train: bool, span_file: int) -> messages.AuditResult:
-        self.trainer.training.check_start(step)
         self.trainer.check_steps()
         breakpoints.note_step(step)
         expected = self.first_proof if step == 0 else None

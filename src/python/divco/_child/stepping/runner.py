@@ -41,7 +41,6 @@ class Runner:
         common: The result of `take_first_weights`.
         check_inputs: Raises StepError if the training has changed a value that the data read.
         noting_reads, refusing_lengths: Surround the body and the validation.
-        start_refusals: The errors that only keep a trial from starting. One with a checkpoint may be of a stored sweep.
         is_strict: False to let a loop change its Dataset.
     """
 
@@ -57,7 +56,6 @@ class Runner:
     validation: Validation
     noting_reads: Callable[[], contextlib.AbstractContextManager[None]]
     refusing_lengths: Callable[[], contextlib.AbstractContextManager[None]]
-    start_refusals: list[str]
     is_strict: bool
 
     def __post_init__(self) -> None:
@@ -124,11 +122,6 @@ class Runner:
         """Reads the next batch for the rehearsals that follow. All shards must call it, outside a rehearsal."""
         with NotingStep(step), self.collectives.connected(), interruption.allowed():
             return self.feed.peek(step)
-
-    def check_start(self, step: int) -> None:
-        """Call it before a real step. Raises StepError for the first one if there are `start_refusals`."""
-        if step == 0 and self.start_refusals:
-            raise StepError("\n".join(self.start_refusals))
 
     def check(self) -> None:
         """Raises StepError if the steps so far have changed a switch, the parameters, or the inputs of the data."""
