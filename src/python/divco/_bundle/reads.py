@@ -24,6 +24,7 @@ from divco._bundle.sources import Caller, find_caller
 from divco._bundle.stored_files import StoredFiles
 from divco._core import audit_events, messages, torchrun
 from divco._core.errors import MissingError
+from divco._core.replacing import Replacing
 
 ABSENT = "absent"  # StepRead.Absent
 WRITTEN = "written"  # StepRead.Written
@@ -344,14 +345,4 @@ def _notify(owner: object, name: str, note: Callable[..., None]) -> contextlib.A
             note(*arguments)
         return function(*arguments, **options)
 
-    return _replace(owner, name, call)
-
-
-@contextlib.contextmanager
-def _replace(owner: object, name: str, value: object) -> Iterator[None]:
-    before = getattr(owner, name)
-    setattr(owner, name, value)
-    try:
-        yield
-    finally:
-        setattr(owner, name, before)
+    return Replacing(owner, **{name: call})

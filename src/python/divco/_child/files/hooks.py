@@ -22,7 +22,7 @@ from divco._child.files.journal import Change
 from divco._child.files.scope import Scope
 from divco._child.patches import imports
 from divco._core.audit_events import pausing
-from divco._core.replacing import Replacing
+from divco._core.replacing import NOTHING, Replacing
 
 Function = Callable[..., Any]
 
@@ -43,6 +43,11 @@ _PATH_FUNCTIONS: dict[str, Change | None] = {
     **dict.fromkeys(("chmod", "truncate", "utime"), Change.EDIT),
 }
 _FOLLOWING_LINKS = ("access", "chmod", "stat", "truncate", "utime")
+
+_SIGNS_OF_A_DONE_CHANGE: dict[str, type[OSError]] = {
+    **dict.fromkeys(("link", "mkdir", "symlink"), FileExistsError),
+    **dict.fromkeys(("remove", "rename", "replace", "rmdir", "rmtree", "unlink"), FileNotFoundError),
+}
 
 _installed: list[contextlib.ExitStack] = []
 
@@ -99,7 +104,11 @@ def _patch(stack: contextlib.ExitStack, name: str, wrapper: Function, *owners: A
 
     def call(*arguments: Any, **options: Any) -> Any:
         current = scope.find_current()
-        return wrapper(current, function, *arguments, **options) if current else function(*arguments, **options)
+        if current is None:
+            return function(*arguments, **options)
+        is_forgiven = current.is_forgiving and name in _SIGNS_OF_A_DONE_CHANGE
+        with contextlib.suppress(_SIGNS_OF_A_DONE_CHANGE[name]) if is_forgiven else NOTHING:
+            return wrapper(current, function, *arguments, **options)
 
     is_method = isinstance(owners[0], type)
     replacement = functools.update_wrapper(call if is_method else _Builtin(call), function)
@@ -216,12 +225,7 @@ def _use_path(
     except FileNotFoundError:
         if change is None:
             current.note_missing(path)
-        if not current.is_forgiving or name not in ("remove", "rmdir", "unlink"):
-            raise
-    except FileExistsError:
-        if not current.is_forgiving:
-            raise
-    return None
+        raise
 
 
 def _link(current: Scope, function: Function, /, src: Any, dst: Any, *more: Any, **options: Any) -> None:
@@ -230,19 +234,16 @@ def _link(current: Scope, function: Function, /, src: Any, dst: Any, *more: Any,
         return
     source = src if function.__name__ == "symlink" else _divert(current, src, None)
     target = _divert(current, dst, Change.UNLINK, follows=False)
-    with contextlib.suppress(*[FileExistsError] * current.is_forgiving):
-        if function.__name__ == "symlink" or (source is src and target is dst):
-            function(source, target, *more, **options)
-        else:
-            shutil.copy2(source, target)  # the stand-ins may be on another disk
+    if function.__name__ == "symlink" or (source is src and target is dst):
+        function(source, target, *more, **options)
+    else:
+        shutil.copy2(source, target)  # the stand-ins may be on another disk
 
 
 def _rename(current: Scope, function: Function, /, src: Any, dst: Any, **options: Any) -> None:
     if (view := current.view) is not None and not options:
         with pausing():
             source, target = (paths.resolve(one, follows=False) for one in (src, dst))
-            if current.is_forgiving and not os.path.lexists(view.find(source)):
-                return
             if any(paths.is_users(one, current.project) and not current.is_real(one) for one in (source, target)):
                 current.move_in_view(view, source, target)
                 return
@@ -251,13 +252,10 @@ def _rename(current: Scope, function: Function, /, src: Any, dst: Any, **options
 
 def _remove_tree(current: Scope, function: Function, /, path: Any, *more: Any, **options: Any) -> None:
     """A view only has to hide the folder, however many files that has."""
-    if current.view is None or os.path.islink(path) or not os.path.isdir(path):
-        if os.path.lexists(path) or not current.is_forgiving:
-            function(path, *more, **options)
-        return
     with pausing():
-        folder = paths.resolve(path)
-        if not current.is_real(folder) and paths.is_users(folder, current.project):
+        folder = paths.resolve(path, options.get("dir_fd"), follows=False)
+        is_protected = not current.is_real(folder) and paths.is_users(folder, current.project)
+        if current.view is not None and is_protected and paths.is_folder(current.find(folder)):
             current.view.hide(folder)
             return
     function(path, *more, **options)
