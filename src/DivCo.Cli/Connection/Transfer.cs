@@ -52,25 +52,42 @@ internal sealed class Transfer : ClusterFiles
         return ByteString.CopyFrom(await File.ReadAllBytesAsync(manifest, Cancellation));
     }
 
-    /// <summary>Downloads the configs that the Python step of a checkpoint has read, if it has any.</summary>
+    /// <summary>Downloads the configs that the Python step of a checkpoint has read, and the list of its trial's outputs.</summary>
     /// <param name="checkpoint">The checkpoint's folder on this machine.</param>
     /// <returns>The folder <paramref name="to"/>, which stands in for that of the sweep.</returns>
-    public async Task<SweepFolder> DownloadReadsAsync(string id, string checkpoint, string to)
+    public async Task<SweepFolder> DownloadReadsAsync(TrialId trial, string checkpoint, string to)
     {
         var sweep = new SweepFolder(to);
-        try
+        if (!LoopHalf.HasCheckpoint(checkpoint))
         {
-            if (LoopHalf.HasCheckpoint(checkpoint) && !File.Exists(sweep.Reads))
-            {
-                await DownloadAsync(id, Path.GetFileName(sweep.Reads), to);
-            }
+            return sweep;
         }
-        catch (ClientException e) when (e.StatusCode == StatusCode.NotFound)
+
+        if (!File.Exists(sweep.Reads))
         {
-            // The step has read nothing, or this user may only view the sweep.
+            await TryDownloadAsync(sweep.Reads);
+        }
+
+        var folders = sweep.GetTrial(trial.Index);
+        if (!Directory.Exists(folders.Root) && await TryDownloadAsync(folders.AllLedgers) is { } ledgers)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(folders.Root)!);
+            Directory.Move(ledgers, folders.Root);
         }
 
         return sweep;
+
+        async Task<string?> TryDownloadAsync(string path)
+        {
+            try
+            {
+                return (await DownloadAsync(trial.Sweep, Path.GetRelativePath(to, path), to)).Path;
+            }
+            catch (ClientException e) when (e.StatusCode == StatusCode.NotFound)
+            {
+                return null; // the sweep has no such file, or this user may only view it
+            }
+        }
     }
 
     protected override string ComputeHash(Stream file, string name) => UploadContent.ComputeHash(file, name);

@@ -39,6 +39,11 @@ internal sealed class SweepDownload(SweepFolder sweep)
             return SendFile(path);
         }
 
+        if (new TrialFolders(Path.GetDirectoryName(path)!) is var trial && path == trial.AllLedgers)
+        {
+            return SendLedgers(trial);
+        }
+
         return HasCheckpoints(Path.GetDirectoryName(path)!) ? SendCheckpoints(() => [path]) : SendFolder(path);
     }
 
@@ -165,6 +170,15 @@ internal sealed class SweepDownload(SweepFolder sweep)
 
     private IEnumerable<DownloadItem> SendCheckpointsIn(string folder) =>
         SendCheckpoints(() => [.. (TryList(folder) ?? []).Where(IsSent).OrderByDescending(GetAge)]);
+
+    private IEnumerable<DownloadItem> SendLedgers(TrialFolders trial)
+    {
+        foreach (var item in trial.ListLedgers().Where(IsSent).SelectMany(SendFile))
+        {
+            item.Header.File = GetName(Path.Combine(trial.AllLedgers, Path.GetFileName(item.Header.File)));
+            yield return item;
+        }
+    }
 
     private IEnumerable<DownloadItem> SendFile(string path)
     {

@@ -140,6 +140,7 @@ public static partial class Deletion
                     /(metrics|skips)\.jsonl
                   | /deleted
                   | /(steps|files)-[0-9a-f]{16}
+                  | /files (/files-[0-9a-f]{16})?
                   | /logs (/[^/]+\.jsonl)?
                   | /samples (/step-\d+\.png)?
                   | /checkpoints (

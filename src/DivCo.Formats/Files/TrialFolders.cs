@@ -22,6 +22,9 @@ public readonly record struct TrialFolders(string Root)
     /// <summary>File of the updates that the trial has skipped. It exists only if there were any.</summary>
     public string Skips => Path.Combine(Root, "skips.jsonl");
 
+    /// <summary>The name under which a client downloads all of <see cref="ListLedgers"/>, as if it were their folder.</summary>
+    public string AllLedgers => Path.Combine(Root, "files");
+
     /// <summary>File that exists if a user has deleted the trial or its checkpoints.</summary>
     public string DeletedMark => Path.Combine(Root, "deleted");
 

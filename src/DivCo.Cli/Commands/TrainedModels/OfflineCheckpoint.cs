@@ -337,7 +337,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             using (trial)
             {
                 var recomputed = (await AnyStep.OpenAsync(trial, step)).Path;
-                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(recomputed));
+                return new(recomputed, trial.Folder, Listed: null, await FetchReadsAsync(trial.Trial.Id, recomputed));
             }
         }
 
@@ -345,12 +345,12 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
         var folder = connection.Folder is null
             ? (await new Transfer(connection, terminal, cancel).DownloadAsync(chosen, temporary)).Path
             : chosen.Path;
-        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(folder));
+        return new(folder, SweepFolder.Containing(chosen.Path), chosen, await FetchReadsAsync(chosen.TrialId, folder));
 
-        async Task<SweepFolder?> FetchReadsAsync(string checkpoint) =>
+        async Task<SweepFolder?> FetchReadsAsync(string trialId, string checkpoint) =>
             connection.Folder is null
                 ? await new Transfer(connection, terminal, cancel).DownloadReadsAsync(
-                    address.Sweep,
+                    TrialId.Parse(trialId),
                     checkpoint,
                     temporary
                 )

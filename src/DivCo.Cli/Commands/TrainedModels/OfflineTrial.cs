@@ -159,7 +159,7 @@ internal sealed class OfflineTrial(
         {
             var transfer = new Transfer(connection, terminal, cancel);
             await transfer.DownloadAsync(nearest, _downloads);
-            await transfer.DownloadReadsAsync(Sweep.Id, path, _downloads);
+            await transfer.DownloadReadsAsync(TrialId.Parse(Trial.Id), path, _downloads);
         }
 
         SweepTrust.AcceptState(path, arguments);
