@@ -1,6 +1,7 @@
 """Tests that a trial's files are those of one run of its script, although its setup and its steps run again."""
 
 import atexit
+import contextlib
 import csv
 import glob
 import json
@@ -20,7 +21,7 @@ import torch
 import workspace
 from divco._child.worker import Worker
 from divco._core.errors import StepError
-from stand_in import Trial, read_ledgers
+from stand_in import Trial, imitate_bundle, read_ledgers
 
 pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
 
@@ -50,9 +51,11 @@ def create_loop(body, validate=None):
     optimizer = torch.optim.SGD(model.parameters(), 0.1)
 
     def train_step(x, step):
-        model(x).square().mean().backward()
+        loss = model(x).square().mean()
+        loss.backward()
         optimizer.step()
         body(step)
+        return loss
 
     return divco.Loop(train_step, torch.utils.data.DataLoader(torch.eye(4), 1), validate=validate)
 
@@ -93,6 +96,20 @@ def visit(main):
     visited = Visit(main)
     visited.worker.cleanup.close()
     return visited.worker.step.module
+
+
+def storing_reads(main):
+    """Returns a bundle whose sweep stores the files that the setup reads."""
+
+    def create():
+        watching = contextlib.ExitStack()  # divco refuses a block around the loop
+        watching.enter_context(source.reads.watch())
+        loop = main()
+        watching.close()
+        return loop
+
+    source = imitate_bundle(create)
+    return source
 
 
 def read(path):
@@ -208,6 +225,47 @@ class TestResuming:
         finish(start(lambda: create_loop(body)).load(3, checkpoint))
         assert read("log") == ROTATED["output/log"]
 
+    def test_a_log_may_be_synced_and_opened_again(self):
+        def main():
+            log = open("log", "w")  # noqa: SIM115
+
+            def body(step):
+                log.write(f"{step} ")
+                os.fsync(log.fileno())
+
+            def validate():
+                nonlocal log
+                log.close()
+                log = open("log", "a")  # noqa: SIM115
+
+            return create_loop(body, validate)
+
+        trial = start(main).train(5)
+        checkpoint = trial.save()
+        trial.train(9)
+        finish(start(main).load(5, checkpoint), steps=12)
+        assert read("log").split() == [str(step) for step in range(12)]
+
+    @pytest.mark.slow
+    @pytest.mark.needs("lightning")
+    def test_a_logger_that_would_empty_its_file_after_a_resume_is_refused_until_main_prepares_it(self):
+        from lightning.fabric.loggers import CSVLogger
+
+        def main(is_prepared=False):
+            logger = CSVLogger("output", version=0, flush_logs_every_n_steps=2)
+            if is_prepared:
+                _ = logger.experiment
+            return create_loop(lambda step: logger.log_metrics({"number": step}, step))
+
+        with pytest.raises(StepError, match=r"earlier lines of .*metrics\.csv"):
+            start(main, "1").train(9)
+        shutil.rmtree("output")
+
+        settings = {"arguments": {"is_prepared": True}}
+        checkpoint = start(main, **settings).train(5).save()
+        finish(start(main, **settings).load(5, checkpoint))
+        assert read("output/lightning_logs/version_0/metrics.csv").split()[1:] == [f"{at},{at}" for at in range(8)]
+
     def test_a_read_of_what_an_extension_has_written_in_a_lost_step_is_refused(self):
         def body(step):
             if step == 4 and os.path.exists("scores"):
@@ -249,8 +307,17 @@ class TestOtherTrials:
             return create_loop(lambda step: write("table.json", json.dumps(table | {"own": step})))
 
         write("table.json", '{"baseline": 1}')
-        finish(start(main))
+        finish(start(storing_reads(main)))
         assert json.loads(subprocess.check_output(["cat", "table.json"])) == {"baseline": 1, "own": 7}
+
+    def test_no_extra_call_counts_in_a_file_that_the_setup_has_read(self):
+        def main():
+            read("count")
+            return create_loop(lambda step: write("count", int(read("count")) + 1))
+
+        write("count", 0)
+        finish(start(storing_reads(main)))
+        assert subprocess.check_output(["cat", "count"]) == b"8"
 
 
 class TestRepeatedSetups:
@@ -355,6 +422,18 @@ def test_a_script_that_is_killed_with_its_server_and_run_again_writes_each_line_
 
     subprocess.run([sys.executable, "train.py"], check=True, timeout=600)
     assert pathlib.Path("log").read_text().split() == [str(step) for step in range(15)]
+
+
+def save_in_numbered_folder():
+    folder = f"output/run{len(glob.glob('output/*'))}"
+    os.makedirs(folder)
+    return create_loop(lambda step: write(f"{folder}/last", step))
+
+
+@pytest.mark.long
+def test_a_trial_from_a_server_loads_with_the_name_of_its_folder(server):
+    trial = divco.run(save_in_numbered_folder, steps=3, server=server)[0]
+    assert (trial.load().folder, read_tree()) == ("output/run0", {"output/run0/last": "2"})
 
 
 def keep_last_file():

@@ -16,6 +16,7 @@ import threading
 import numpy as np
 import pytest
 import torch
+from divco._bundle.reads import Reads
 from divco._child.files.trial_files import Seat, TrialFiles
 from divco._child.process import scratch
 from divco._core.errors import StepError
@@ -238,6 +239,19 @@ def test_loading_leaves_its_download_but_not_the_folder_of_its_logs():
             pathlib.Path(folder, "file").read_text()
     files.close()
     assert (os.listdir(), os.listdir("data")) == (["data"], ["file"])
+
+
+def test_a_log_that_only_divco_has_read_is_no_cache():
+    files = create_files("visit")
+    reads = Reads(os.getcwd())
+    with files.setting_up():
+        with reads.watch():
+            assert not os.path.exists("log")
+            append("header", "log")
+        with reads.watch(is_data=True):
+            pass
+    files.close()
+    assert os.listdir() == []
 
 
 def test_outputs_survive_a_program_that_does_not_name_them(saved):

@@ -179,8 +179,9 @@ class Reads:
         for path, read in list(self._files.items()):
             if read["digest"] == ABSENT and os.path.exists(path):
                 read["digest"] = WRITTEN
-            elif read["digest"] == WRITTEN and not os.path.exists(path):
-                del self._files[path]
+            elif read["digest"] == WRITTEN:  # reading it here would make the setup's output count as its cache
+                if not os.path.exists(path):
+                    del self._files[path]
             elif os.path.isfile(path) and self._may_have_written(path) and self.read_again(read) != read["digest"]:
                 self._files[path] = {**read, "digest": WRITTEN, "text": None, "seconds": None}
 

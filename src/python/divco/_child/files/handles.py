@@ -3,10 +3,13 @@
 import contextlib
 import fcntl
 import gc
+import io
 import os
 import weakref
 from collections.abc import Callable, Iterator
 from typing import IO, Any, NamedTuple
+
+from divco._core import tensors
 
 _STANDARD_FILES = 3
 
@@ -32,6 +35,19 @@ class Handles:
     def add(self, file: IO[Any], path: str, is_text: bool) -> None:
         self._opened[id(file)] = (weakref.ref(file), path, is_text)
 
+    def renew(self, opened: IO[Any], path: str) -> IO[Any]:
+        """Returns the object that the loop had for a log which it has closed and opened again, or else `opened`.
+
+        A new object would be state that no checkpoint holds.
+        """
+        for reference, known, _ in list(self._opened.values()):
+            old = reference() if known == path else None
+            if old is not None and _is_alike(old, opened) and old.closed:
+                with opened:
+                    _swap(old, os.dup(opened.fileno()))
+                return old
+        return opened
+
     def mark_as_text(self, file: object) -> None:
         if known := self._opened.get(id(file)):
             self._opened[id(file)] = (known[0], known[1], True)
@@ -40,13 +56,12 @@ class Handles:
         """Returns the files that are still open."""
         found = []
         for key, (reference, path, is_text) in list(self._opened.items()):
-            file = reference()
+            if (file := reference()) is None:
+                self._opened.pop(key, None)
+                continue
             with contextlib.suppress(OSError, ValueError):  # it may be closed
-                if file is not None:
-                    file.flush()
-                    found.append(Handle(file, path, is_text))
-                    continue
-            self._opened.pop(key, None)
+                file.flush()
+                found.append(Handle(file, path, is_text))
         return found
 
     def list_logs(self) -> list[Handle]:
@@ -62,7 +77,7 @@ class Handles:
             for file, path, _ in self.list_logs():
                 if select(path):
                     stack.callback(_swap, file, os.dup(file.fileno()))
-                    _swap(file, os.open(os.devnull, os.O_RDWR))
+                    _swap(file, tensors.create_memory_file())  # /dev/null would refuse fsync
             yield
 
     def point(self, handle: Handle) -> None:
@@ -90,11 +105,27 @@ class Handles:
 
 
 def _swap(file: IO[Any], other: int) -> None:
-    """Puts another open file below a file object, and closes its number."""
-    with contextlib.suppress(OSError, ValueError):  # the user may have closed it
+    """Puts another open file below a file object, and closes its number. A closed text file is open afterwards."""
+    with contextlib.suppress(OSError, ValueError):  # the user may have detached it
+        if file.closed and isinstance(file, io.TextIOWrapper):
+            _reopen(file.buffer, os.dup(other))
         file.flush()
         os.dup2(other, file.fileno(), inheritable=False)
     os.close(other)
+
+
+def _reopen(buffer: Any, number: int) -> None:
+    raw = buffer.raw
+    name = raw.name
+    raw.__init__(number, "r+" if isinstance(buffer, io.BufferedRandom) else "w")
+    raw.name = name
+    buffer.__init__(raw)
+
+
+def _is_alike(old: IO[Any], new: IO[Any]) -> bool:
+    if not isinstance(old, io.TextIOWrapper) or not isinstance(new, io.TextIOWrapper):
+        return False
+    return type(old.buffer) is type(new.buffer) and (old.encoding, old.errors) == (new.encoding, new.errors)
 
 
 def _list_written() -> Iterator[tuple[int, str]]:

@@ -178,6 +178,8 @@ def _open(current: Scope, function: Function, /, file: Any, mode: str = "r", *mo
         with pausing():
             is_named = place is not file or not (isinstance(file, int) or options.get("opener"))
             path = paths.resolve(file if is_named else os.readlink(f"/proc/self/fd/{opened.fileno()}"))
+            if is_named and change is Change.APPEND:
+                opened = current.handles.renew(opened, path)
             if paths.is_users(path, current.project) and (is_named or os.path.isfile(path)):
                 current.handles.add(opened, path, is_text="b" not in mode)
     return opened

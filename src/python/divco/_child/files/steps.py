@@ -36,6 +36,7 @@ class Steps:
         position: The number of completed steps.
         done: The number of steps whose lines have reached the logs, in any process.
         outputs: The paths that this thread has created or emptied.
+        logs: The files to which the steps have appended in this process.
         refusal: Raised again after the step, because the user's code may have caught it.
     """
 
@@ -47,6 +48,7 @@ class Steps:
         self.position = 0
         self.done = 0
         self.outputs: set[str] = set()
+        self.logs: set[str] = set()
         self.refusal: StepError | None = None
         self.variables: list[names.Variable] = []
         self._folder = folder
@@ -247,6 +249,7 @@ class _Journaled(Scope):
             steps.name_output(path)
         if change is Change.APPEND and path not in self.logs:
             self.logs.add(path)
+            steps.logs.add(path)
             steps.reclaim(path)
         if steps.position < steps.done and (is_new or change is Change.REPLACE):
             steps.ledger.add("undone", {path: steps.done})

@@ -16,7 +16,7 @@ import torch
 from divco._bundle.bundle import Bundle
 from divco._child.files import hooks, paths, scope
 from divco._child.files.handles import Handles
-from divco._child.files.journal import Journal
+from divco._child.files.journal import Change, Journal
 from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Discarding, Scope
 from divco._child.files.setups import Setup
@@ -97,6 +97,7 @@ class TrialFiles:
             self._setup.name_outputs(module)
             for path in self._handles.list_binary(lambda path: paths.is_users(path, self._store.project)):
                 self._handles.data.setdefault(path, paths.stamp(path))
+        self._release_stored()
 
     def attach(self, counts_file: int, ledger_file: int, folder: str, is_exact: bool) -> None:
         """Takes the files in the trial's folder. Only now does the child of a check learn that folder."""
@@ -129,8 +130,7 @@ class TrialFiles:
             for handle in () if is_first else self._handles.flush():
                 self._handles.point(handle)
             steps.go_on()
-            if self._is_strict:
-                self._source.reads.release_stored(self._may_change, steps.ledger.facts["step"])
+            self._release_stored()
 
     @contextlib.contextmanager
     def stepping(self) -> Iterator[None]:
@@ -192,6 +192,17 @@ class TrialFiles:
                     self._undo_call(call, known, keeps_new=has_failed)
         with pausing():
             self._refuse_open_files()
+
+    def list_lost(self) -> set[str]:
+        """Returns the logs that the running step has emptied so far, and the earlier outputs that it has deleted."""
+        current = scope.find_current()
+        if current is None or not self._is_strict:
+            return set()
+        changes = {path: change for path, change in current.get_pending().items() if change is not Change.APPEND}
+        with pausing():
+            deleted = {path for path in changes.keys() & self._steps.outputs if not os.path.lexists(path)}
+        lost = deleted | (changes.keys() & self._steps.logs)
+        return lost if current is self._steps.scope else lost - current.created.keys()
 
     def close(self, keeps_new: bool = False) -> None:
         """Undoes a setup that no real step has followed, except for its caches."""
@@ -295,6 +306,11 @@ class TrialFiles:
             if not any(handle.file is file for file in known) and not self._is_visit:
                 with contextlib.suppress(OSError), open(handle.path, "ab"):
                     self._handles.point(handle)
+
+    def _release_stored(self) -> None:
+        """Lets the loop write to the real files, because no journal undoes an extra call's write to a stored copy."""
+        if self._is_strict:
+            self._source.reads.release_stored(self._may_change, self._steps.ledger.facts["step"])
 
     def _may_change(self, path: str, is_unchanged: bool) -> None:
         """Raises StepError if the loop would replace the rows of others in a table that its sweep stores."""
