@@ -20,6 +20,7 @@ import pytest
 import torch
 import workspace
 from divco._child.worker import Worker
+from divco._client.local_worker import preserve_process
 from divco._core.errors import StepError
 from stand_in import Trial, imitate_bundle, read_ledgers
 
@@ -394,6 +395,18 @@ class TestRepeatedSetups:
         before = atexit._ncallbacks()
         visit(main)
         assert atexit._ncallbacks() == before
+
+
+def test_a_loaded_setup_keeps_its_wrapper_of_stdout_which_would_close_the_real_one():
+    closed = []
+
+    class Tee:
+        def __del__(self):
+            closed.append(True)
+
+    with preserve_process("cpu"):
+        sys.stdout = Tee()
+    assert not closed
 
 
 def test_an_object_that_the_first_validation_leaves_fails_at_once():

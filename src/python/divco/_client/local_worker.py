@@ -38,6 +38,9 @@ _ATTRIBUTES = [
 ]
 """The attributes that a worker sets, or the setup of a script."""
 
+_streams: dict[int, object] = {}
+"""Keeps a setup's wrapper of stdout alive until the exit, as in its script, because its end may close the real one."""
+
 
 class LocalWorker(Worker):
     """A worker that gets its messages as calls.
@@ -117,6 +120,7 @@ def preserve_process(device: str) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         for owner, name in _ATTRIBUTES:
             stack.callback(setattr, owner, name, getattr(owner, name))
+        stack.callback(lambda: _streams.update({id(stream): stream for stream in (sys.stdout, sys.stderr)}))
         stack.enter_context(switches.preserve())
         stack.enter_context(placement.preserve_seeds())
         stack.callback(torch.set_num_threads, torch.get_num_threads())
