@@ -180,6 +180,17 @@ def test_a_log_that_the_setup_keeps_open_gets_no_line_of_an_extra_call(saved):
     assert LOG.read_text() == "log12"
 
 
+def test_a_first_setup_stays_although_a_faster_shard_has_begun_the_ledger(saved):
+    files = create_files()
+    with files.setting_up():
+        MODEL.write_text("new")
+    pathlib.Path("ledger").write_text('["journals", "from", 0]\n')
+    with open("counts", "w+b") as counts, open("ledger", "r+b") as ledger:
+        files.attach(counts.fileno(), ledger.fileno(), "trial", is_exact=True)
+    files.reach(0, meet=lambda: pytest.fail("the faster shard doesn't wait"))
+    assert MODEL.read_text() == "new"
+
+
 def test_an_archive_that_the_setup_keeps_open_is_refused(saved):
     files = create_files()
     with files.setting_up():

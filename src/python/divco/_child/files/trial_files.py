@@ -115,7 +115,10 @@ class TrialFiles:
             self._visit(step)
             return
         setup, steps = self._setup, self._steps
-        is_first = is_new and step == 0 and setup.may_become_first and not steps.ledger.facts
+
+        # Only a check learns of its trial's past that late. For a shard, the ledger may have the lines of a faster one.
+        has_past = setup.view is not None and any(steps.ledger.facts.values())
+        is_first = is_new and step == 0 and setup.may_become_first and not has_past
         with pausing():
             steps.rewind(step)
             if is_first:
