@@ -57,6 +57,7 @@ public static class Routes
         sweep.MapPost("extend/plan", SweepActions.PlanExtension);
         sweep.MapPost("stop", SweepActions.Stop);
         sweep.MapPost("resume", SweepActions.Resume);
+        sweep.MapPost("resume/plan", SweepActions.PlanResumption);
 
         var trial = sweep.MapGroup("{trial:int}");
         trial.MapGet("", TrialEndpoints.Page);
@@ -70,6 +71,9 @@ public static class Routes
         );
         trial.MapPost("resume", (HttpContext call, Api cluster, string id, int trial) =>
             SweepActions.Resume(call, cluster, $"{id}/{trial}")
+        );
+        trial.MapPost("resume/plan", (Api cluster, string id, int trial) =>
+            SweepActions.PlanResumption(cluster, $"{id}/{trial}")
         );
     }
 

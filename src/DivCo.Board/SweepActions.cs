@@ -31,6 +31,13 @@ internal static class SweepActions
         return Results.NoContent();
     }
 
+    /// <summary>Returns what <see cref="Resume"/> would do, in the server's words.</summary>
+    public static async Task<IResult> PlanResumption(Api cluster, string id)
+    {
+        var plan = await cluster.Sweeps.PlanResumptionAsync(new() { Id = id }, cluster.Deadline);
+        return Results.Text(string.Join(' ', plan.Effects));
+    }
+
     public static async Task<IResult> Extend(HttpContext call, Api cluster, string id)
     {
         await cluster.Sweeps.ExtendAsync(await ReadExtension(call, id), cluster.CheckDeadline);

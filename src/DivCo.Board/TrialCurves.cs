@@ -57,6 +57,7 @@ internal static class TrialCurves
             ? asked.Distinct().Where(curves.ContainsKey)
             : groups.Keys.OrderBy(name => groups[name]).ThenBy(name => name, StringComparer.Ordinal);
         var goal = sweep.Spec.Goal[0].Name;
+        double? reportedEpoch = trial.HasStepsPerEpoch ? trial.StepsPerEpoch : null;
         return new
         {
             trial = trial.Id,
@@ -67,7 +68,8 @@ internal static class TrialCurves
             worseSides = sweep
                 .Spec.Goal.DistinctBy(metric => metric.Name)
                 .ToDictionary(metric => metric.Name, DisplayText.FindWorseSide),
-            stepsPerEpoch = EpochFields.CountStepsPerPass(SweepDefaults.Resolve(sweep.Spec, trial.Parameters)),
+            stepsPerEpoch = EpochFields.CountStepsPerPass(SweepDefaults.Resolve(sweep.Spec, trial.Parameters))
+                ?? reportedEpoch,
             seconds = Pack(clock.ListPoints()),
             curves = names.Take(MostCharts).ToDictionary(name => name, Describe),
         };

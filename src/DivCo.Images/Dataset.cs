@@ -69,6 +69,9 @@ public abstract class Dataset(string name, int channels, ImageSize imageSize, st
     /// <summary>Returns what a checkpoint stores about these images.</summary>
     public TrainedData Describe() => new(Name, Sha256, PixelsSha256, (this as LabelledImages)?.ClassNames, Preparation);
 
+    /// <summary>Lists the images of a folder or an upload. Empty for a built-in data set.</summary>
+    public IEnumerable<ImageIdentity> ListImages() => Packed?.ListImages() ?? [];
+
     /// <summary>Casts this data set to the kind that a task needs.</summary>
     /// <exception cref="TrainingConfigException">The data set is of another kind. The message lists the data sets that fit the task.</exception>
     internal T As<T>(string task)

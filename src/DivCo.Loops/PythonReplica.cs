@@ -73,6 +73,8 @@ public sealed class PythonReplica : Replica
     /// <remarks>Each run creates the untrained state of several shards anew.</remarks>
     public override bool HasWholeState => !_state.IsSharded || (_state.Tensors.HasFiles && HasTrained);
 
+    public override double? StepsPerEpoch => _state.Definition.Rows?.EpochSteps;
+
     public override bool SkipsChecks => IsValidated && !AuditSchedule.IsAudited(ReadHistory().Validation!);
 
     /// <summary>Number of the shards that run on this device.</summary>

@@ -103,6 +103,7 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         );
         await page.Page.Locator("button.act", new() { HasTextString = "Resume" }).ClickAsync();
         Assert.Equal("divco resume tau/5", await page.Page.Locator("#resume code").TextContentAsync());
+        await Assertions.Expect(page.Page.Locator("#resume .plan")).ToHaveTextAsync("It continues tau/5.");
     }
 
     [Fact]

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using DivCo.Cli.Spec;
+using DivCo.Formats;
 using DivCo.Sweeps.Settings;
+using DivCo.Workers;
 
 namespace DivCo.Cli.Tests;
 
@@ -67,8 +69,10 @@ public sealed class OrdinaryFolderTests : IDisposable
     [InlineData("", "[1, 2]", 2)]
     [InlineData("validation: 0.1", "[1, 2]", 2)]
     [InlineData("images: '{a|b}/*'", "[1, 2]", 2)]
+    [InlineData("hold_out: false", "[1, 2]", 2)]
     [InlineData("validation: 0.5", "[1, 2]", 0)]
     [InlineData("validation: 0", "[1, 2]", 0)]
+    [InlineData("validation: 0, hold_out: false", "[1, 2]", 0)]
     [InlineData("", "[1]", 0)]
     public async Task A_search_needs_ten_validation_images_unless_it_asks_for_none(string split, string taus, int code)
     {
@@ -76,6 +80,36 @@ public sealed class OrdinaryFolderTests : IDisposable
         var call = await Validate(split, $"model: {{width: 1, image_size: 8}}, parameters.tau: {taus}");
         Assert.True(call.Code == code, call.Error);
         Assert.Equal(code != 0, call.Error.Contains("dataset.validation: 0", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task Each_searched_share_must_give_ten_validation_images()
+    {
+        Add([.. Enumerable.Range(0, 20).Select(number => $"{number}.png")]);
+        var call = await Validate("", "model: {width: 1, image_size: 8}, parameters.dataset.validation: [0.5, 0.1]");
+        Assert.Mentions(call.Error, "dataset.validation", "10", "gives 2");
+    }
+
+    [Theory]
+    [InlineData("dataset.path: PHOTOS")]
+    [InlineData("parameters.dataset.path: [PHOTOS/a, PHOTOS/b]")]
+    public async Task The_spec_of_a_stored_sweep_finds_images_that_have_moved_with_it(string images)
+    {
+        Add("a/1.png", "a/2.png", "b/3.png", "b/4.png");
+        const string Small = "model: {width: 1, image_size: 8}, batch_size: 2, dataset.validation: 0";
+        var fields = $"{{dataset.name: image-folder, {Small}, {images.Replace("PHOTOS", Photos)}}}";
+        var spec = SweepDraft.Empty.Change(FieldChanges.ParseMapping(fields)).Resolve().Resolved.Complete;
+        var sweep = new ResultsLayout(_folder.File("results")).GetSweep("x");
+        sweep.WriteSpec(spec);
+        await File.WriteAllTextAsync(sweep.Summary, "{}", TestContext.Current.CancellationToken);
+        new DatasetPlaces(sweep).Save(spec);
+
+        var moved = Directory.CreateDirectory(_folder.File("moved")).FullName;
+        Directory.Move(Photos, $"{moved}/photos");
+        Directory.Move(_folder.File("results"), $"{moved}/results");
+        var call = await Divco.RunAsync("validate", $"{moved}/results/x/spec.yaml");
+        Assert.True(call.Code == 0, call.Error);
+        Assert.Contains("images to train on", call.Out, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -115,6 +115,7 @@ internal sealed class UntrainedSweep
         {
             Identity = State.Identity,
             StartedAt = DateTimeOffset.UnixEpoch,
+            StepsPerEpoch = halts ? null : Every,
             ValidationMetrics = TrainingWay.Of(State.Spec).ListValidated([State.Spec!.Goal[0].Name, "seen"]),
             Times = new() { Until = DateTimeOffset.UnixEpoch, Training = TimeSpan.FromHours(step / Every) },
         };

@@ -88,7 +88,7 @@ export function curves(hooks = {}) {
     }
 
     const epoch = [...by.options].find(option => option.value === 'epoch');
-    epoch.disabled = epoch.hidden = view.listTrials().some(({ data }) => !data.stepsPerEpoch);
+    epoch.disabled = epoch.hidden = view.listTrials().some(({ data }) => data.curves.size > 0 && !data.stepsPerEpoch);
     view.by = epoch.disabled && epoch.selected ? 'step' : by.value;
     Object.assign(view, { smoothing: +smoothing.value, isLog: log.checked });
     charts.forEach(one => one.draw());

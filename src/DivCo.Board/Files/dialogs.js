@@ -13,13 +13,14 @@ function showCommand(form) {
   code.textContent = [code.dataset.command, ...given.map(field => field.dataset.option + field.value)].join(' ');
 }
 
-/** Shows what the server would do with the fields, or why it would refuse them. */
+/** Shows what the server would do with the form, or why it would refuse it. */
 async function showPlan(form) {
   const plan = form.querySelector('.plan'),
     readFields = () => String(new URLSearchParams(new FormData(form))),
     fields = readFields();
   plan?.replaceChildren();
-  if (!plan || ![...new FormData(form).values()].some(Boolean)) return;
+  const values = [...new FormData(form).values()];
+  if (!plan || (values.length > 0 && !values.some(Boolean))) return;
   await new Promise(over => setTimeout(over, TYPING));
   if (fields !== readFields()) return;
   const answer = await request(`${form.action}/plan`, { form: fields }).catch(() => null);

@@ -68,7 +68,7 @@ internal sealed class JobRun(
                 $"job {job.Id} was requeued, and continues {own.Id} with its stored code and settings"
             );
             var request = new ResumeRequest { Id = own.Id, Inexact = arguments.GetValue(Arguments.Inexact) };
-            var resuming = SweepAmendment.ForResuming(own, request);
+            var resuming = SweepAmendment.ForResuming(own, request, terminal);
             resuming.RequireThisVersion();
             run = new RunCommand(arguments, resuming, terminal, stop.Token);
         }

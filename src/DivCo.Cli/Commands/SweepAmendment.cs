@@ -30,11 +30,18 @@ internal sealed record SweepAmendment(Sweep Before, ResolvedSpec Planned, Func<C
         }
     }
 
-    /// <summary>Returns the request that resumes a sweep or one of its trials.</summary>
-    public static SweepAmendment ForResuming(Sweep sweep, ResumeRequest request) =>
-        new(sweep, ResolvedSpec.Of(sweep.Spec), server =>
-            server.Sweeps.ResumeAsync(request, server.CheckDeadline).ResponseAsync
-        );
+    /// <summary>Returns the request that resumes a sweep or one of its trials, and prints the server's plan.</summary>
+    public static SweepAmendment ForResuming(Sweep sweep, ResumeRequest request, Terminal terminal) =>
+        new(sweep, ResolvedSpec.Of(sweep.Spec), async server =>
+        {
+            var resumed = await server.Sweeps.ResumeAsync(request, server.CheckDeadline);
+            if (resumed.SubmitNotice != "")
+            {
+                terminal.WriteInfo($"resuming {request.Id}: {resumed.SubmitNotice}");
+            }
+
+            return resumed;
+        });
 
     /// <exception cref="CommandException">Only another version of divco can continue the sweep.</exception>
     public void RequireThisVersion()

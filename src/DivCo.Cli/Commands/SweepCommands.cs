@@ -202,7 +202,7 @@ internal static class SweepCommands
             // Only the server can see whether the last checkpoint of a finished trial is intact. If it isn't, resuming repairs it.
             if (!hasSucceeded || trial is not null || request.TrustCode)
             {
-                var amendment = SweepAmendment.ForResuming(sweep, request);
+                var amendment = SweepAmendment.ForResuming(sweep, request, terminal);
                 if (connection.Folder is not null)
                 {
                     return await RunCommand.TrainAsync(arguments, amendment, terminal, cancel);

@@ -16,8 +16,11 @@ internal static class SweepTrust
 {
     /// <summary>Reads a sweep file. One that a person has written counts as a script, but the spec of a stored sweep needs trust.</summary>
     /// <exception cref="CommandException">The file can't be read, or isn't trusted.</exception>
-    public static SweepDraft ReadFile(string path, ParseResult arguments) =>
-        ReadFile(path, arguments.GetValue(Arguments.Id), arguments.GetValue(Arguments.TrustCode));
+    public static SweepDraft ReadFile(string path, ParseResult arguments)
+    {
+        var draft = ReadFile(path, arguments.GetValue(Arguments.Id), arguments.GetValue(Arguments.TrustCode));
+        return StoredImages.Locate(draft, arguments);
+    }
 
     /// <inheritdoc cref="ReadFile(string, ParseResult)"/>
     /// <param name="id">The sweep that the command names. Null if it names none.</param>

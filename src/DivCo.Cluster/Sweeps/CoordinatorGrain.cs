@@ -174,13 +174,29 @@ internal sealed class CoordinatorGrain(
     )
     {
         await RequireFolder();
-        var named = State.Trials.ElementAtOrDefault(trial ?? -1);
-        var needsRepair =
-            named is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] }
-            && !await _removal.IsIntact(State, named.Index, last.Name);
-        return await Change(trial, requester, new RequestId($"{nameof(Resume)} {trial} {inexact}", requestId), state =>
+        var needsRepair = await NeedsRepair(trial);
+        var id = new RequestId($"{nameof(Resume)} {trial} {inexact}", requestId);
+        if (id.IsAppliedIn(State))
+        {
+            return new SweepChange(_reader.Summarize());
+        }
+
+        var planned = PlanResumption(trial, requester, inexact, needsRepair);
+        if (planned.Plan is null)
+        {
+            return planned;
+        }
+
+        var change = await Change(trial, requester, id, state =>
             SweepControl.Resume(state, trial, trace, inexact, needsRepair)
         );
+        return change with { Plan = planned.Plan };
+    }
+
+    public async Task<SweepChange> PlanResumption(int? trial, Requester requester, bool inexact)
+    {
+        await RequireFolder();
+        return PlanResumption(trial, requester, inexact, await NeedsRepair(trial));
     }
 
     public async Task TrustCode()
@@ -300,6 +316,24 @@ internal sealed class CoordinatorGrain(
         var (plan, refusal) = ExtensionPlanner.Plan(State with { DecidedAt = time.GetUtcNow() }, request, requester);
         return plan is null ? new SweepChange(null, refusal) : new SweepChange(_reader.Summarize()) { Plan = plan };
     }
+
+    private SweepChange PlanResumption(int? trial, Requester requester, bool inexact, bool needsRepair)
+    {
+        if (State.Spec is null || trial >= State.Trials.Count)
+        {
+            return new SweepChange(null);
+        }
+
+        var now = State with { DecidedAt = time.GetUtcNow() };
+        var (plan, refusal) = ResumptionPlanner.Plan(now, trial, requester, inexact, needsRepair);
+        return plan is null ? new SweepChange(null, refusal) : new SweepChange(_reader.Summarize()) { Plan = plan };
+    }
+
+    /// <summary>Returns true for a trial that has succeeded, but whose last checkpoint is gone or damaged.</summary>
+    private async Task<bool> NeedsRepair(int? trial) =>
+        State.Trials.ElementAtOrDefault(trial ?? -1)
+            is { Phase: TrialPhase.Succeeded, Checkpoints: [.., var last] } named
+        && !await _removal.IsIntact(State, named.Index, last.Name);
 
     /// <summary>Gives the trials the steps or the epochs of an extension, unless they have those already.</summary>
     private async Task<SweepChange> Lengthen(ExtendRequest request, Requester requester)

@@ -29,13 +29,8 @@ internal static class ExtensionPlanner
             return (null, ofLength);
         }
 
-        var continued = state.Trials.Where(Continues).ToList();
-        var plan = new ExtensionPlan
-        {
-            NewTrials = CountNew(next),
-            ContinuedTrials = continued.Count,
-            NeedsStop = longer is not null && !state.Phase.HasEnded(),
-        };
+        var plan = PlannedTraining.Create([.. state.Trials.Where(Continues)], PlannedTraining.CountNew(next));
+        plan.NeedsStop = longer is not null && !state.Phase.HasEnded();
         var isIdle = plan is { NewTrials: 0, ContinuedTrials: 0 } && !next.Live().Any() && !next.ChecksKeptTrials;
         if (isIdle && longer is not null)
         {
@@ -53,7 +48,16 @@ internal static class ExtensionPlanner
             );
         }
 
-        plan.Effects.AddRange(DescribeTraining(plan, continued, isIdle));
+        if (isIdle)
+        {
+            plan.Effects.Add("It trains nothing, and only changes the sweep's settings.");
+        }
+
+        if (plan.NeedsStop)
+        {
+            plan.Effects.Insert(0, "It stops the sweep first, and the trials save checkpoints.");
+        }
+
         plan.Effects.AddRange(longer is null ? DescribeRest(next) : DescribeLength(state, next));
         return (plan, null);
 
@@ -70,39 +74,6 @@ internal static class ExtensionPlanner
 
     private static string? FindLengthRefusal(CoordinatorState next, Requester requester) =>
         LongerTraining.FindRefusal(next) ?? (requester.IsOperator ? null : next.Hold?.FindSuccessorRefusal());
-
-    private static int CountNew(CoordinatorState next)
-    {
-        var searched = TrialSearch.HasDrawnAll(next)
-            ? 0
-            : TrialSearch.MaxSearched(next) - TrialSearch.CountSearched(next);
-        var repeats = TrialList.From(next.Trials).RepeatCount;
-        return searched + Confirmation.CountPlanned(next) - repeats;
-    }
-
-    private static IEnumerable<string> DescribeTraining(ExtensionPlan plan, List<TrialRecord> continued, bool isIdle)
-    {
-        if (isIdle)
-        {
-            yield return "It trains nothing, and only changes the sweep's settings.";
-        }
-
-        if (plan.NeedsStop)
-        {
-            yield return "It stops the sweep first, and the trials save checkpoints.";
-        }
-
-        if (continued.Count > 0)
-        {
-            var states = continued.CountBy(trial => trial.State).Select(one => $"{one.Value} {one.Key.Describe()}");
-            yield return $"It continues {CountText.Format(continued.Count, "trial")}: {string.Join(", ", states)}.";
-        }
-
-        if (plan.NewTrials > 0)
-        {
-            yield return $"It trains up to {CountText.Format(plan.NewTrials, "new trial")}.";
-        }
-    }
 
     private static IEnumerable<string> DescribeRest(CoordinatorState next)
     {

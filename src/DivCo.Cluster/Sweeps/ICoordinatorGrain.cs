@@ -54,6 +54,9 @@ public interface ICoordinatorGrain : ISweepReports
         bool inexact = false
     );
 
+    /// <summary>Returns the <see cref="SweepChange.Plan"/> of <see cref="Resume"/>, or its refusal. Changes nothing.</summary>
+    Task<SweepChange> PlanResumption(int? trial, Requester requester, bool inexact);
+
     /// <summary>Trusts the sweep's code, arguments and stored files, as they are now.</summary>
     Task TrustCode();
 

@@ -17,7 +17,7 @@ public sealed record SweepChange(Sweep? Sweep, string? Refusal = null)
     /// <summary>True if a submission was refused because another cluster trains the sweep.</summary>
     public bool IsTrainedElsewhere { get; init; }
 
-    /// <summary>Null unless the caller has only asked what an extension would do.</summary>
+    /// <summary>What an extension or a resumption does. Null for other changes, and for a repeated request.</summary>
     public ExtensionPlan? Plan { get; init; }
 
     /// <summary>Size of the files of deleted trials.</summary>

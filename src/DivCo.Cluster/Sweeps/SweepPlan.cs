@@ -71,6 +71,7 @@ internal static class SweepPlan
                         Proposals = [],
                         Warning = report.Warning ?? trial.Report.Warning,
                         Times = report.Times ?? trial.Report.Times,
+                        StepsPerEpoch = report.StepsPerEpoch ?? trial.Report.StepsPerEpoch,
                         ValidationMetrics = report.ValidationMetrics is [_, ..] names
                             ? names
                             : trial.Report.ValidationMetrics,

@@ -23,6 +23,9 @@ internal sealed class TrialEnvironment(
     private PoolAnswer? _answer;
     private Lease? _seen;
 
+    /// <inheritdoc cref="QuorumReport.StepsPerEpoch"/>
+    public double? StepsPerEpoch => _workers.Reports.Values.Max(received => received.Report.StepsPerEpoch);
+
     /// <summary>Message for users that names the checkpoints that can't be used, and the reasons. Empty if all are used.</summary>
     public string CheckpointWarning => _scan.Warning;
 

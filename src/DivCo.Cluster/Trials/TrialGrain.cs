@@ -97,8 +97,11 @@ internal sealed class TrialGrain(
         return await Status();
     }
 
-    public Task<TrialReport> Status() =>
-        Task.FromResult(TrialReport.Create(State, CurrentStatus, _metrics, GetTimes()));
+    public Task<TrialReport> Status()
+    {
+        var report = TrialReport.Create(State, CurrentStatus, _metrics, GetTimes());
+        return Task.FromResult(report with { StepsPerEpoch = _environment.StepsPerEpoch });
+    }
 
     public Task<IReadOnlyList<TrialEvent>> Events(string? identity) =>
         Task.FromResult(State.Order?.Identity == identity ? State.Events : []);

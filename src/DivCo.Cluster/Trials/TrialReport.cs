@@ -78,6 +78,9 @@ public sealed record TrialReport(
     /// <summary>A warning about the trial's settings, with a better value. Null if there is none.</summary>
     public string? Advice { get; init; }
 
+    /// <inheritdoc cref="QuorumReport.StepsPerEpoch"/>
+    public double? StepsPerEpoch { get; init; }
+
     /// <summary>Time that the trial has spent in each state until now.</summary>
     public TrialTimes? Times { get; init; }
 

@@ -41,10 +41,6 @@ public sealed record CheckpointEvaluation(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyDictionary<string, string>? BadRows { get; init; }
 
-    /// <summary>Null if the checkpoint's step has a picture. A loop's may have none; then the step of the latest earlier picture, or 0 without any.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public int? EarlierPicture { get; init; }
-
     internal byte[] Encode() => [.. JsonSerializer.SerializeToUtf8Bytes(this, _json), (byte)'\n'];
 
     /// <summary>Reads the results for a checkpoint. Null if there are none, or if the file is damaged or belongs to another checkpoint.</summary>

@@ -52,9 +52,6 @@ public sealed record CheckpointFacts(
     /// <inheritdoc cref="CheckpointManifest.Validation"/>
     public LatestValidation? Validation { get; init; }
 
-    /// <inheritdoc cref="CheckpointManifest.EarlierPicture"/>
-    public int? EarlierPicture { get; init; }
-
     /// <inheritdoc cref="CheckpointManifest.SeededStart"/>
     public SeededStart? SeededStart { get; init; }
 

@@ -122,8 +122,7 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         IReadOnlyDictionary<string, double> metrics,
         string? testSha256 = null,
         SweepClaim? claim = null,
-        IReadOnlyDictionary<string, string>? badRows = null,
-        int? earlierPicture = null
+        IReadOnlyDictionary<string, string>? badRows = null
     )
     {
         var samples = new CheckpointEvaluation(
@@ -134,7 +133,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
         )
         {
             BadRows = badRows is { Count: > 0 } ? badRows : null,
-            EarlierPicture = earlierPicture,
         };
         WriteBeside(checkpoint, CheckpointEvaluation.SamplesFileName, samples, claim);
         return checkpoint with { Samples = samples };
@@ -470,7 +468,6 @@ public sealed class CheckpointFolder(string root, TimeProvider? clock = null, Sw
             Summaries = facts.Summaries,
             Plateau = facts.Plateau,
             Validation = facts.Validation,
-            EarlierPicture = facts.EarlierPicture,
             SeededStart = facts.SeededStart,
             StateDict = facts.StateDict,
             Approximation = facts.Approximation,

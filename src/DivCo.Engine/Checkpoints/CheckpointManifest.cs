@@ -132,10 +132,6 @@ public sealed record CheckpointManifest(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public LatestValidation? Validation { get; init; }
 
-    /// <summary>Null unless the step has a <see cref="Validation"/> without a picture. Then the step of the latest picture, or 0 if there is none.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public int? EarlierPicture { get; init; }
-
     /// <summary>Absent unless the setup of a loop has seeded PyTorch itself.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public SeededStart? SeededStart { get; init; }

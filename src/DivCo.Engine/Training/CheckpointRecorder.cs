@@ -55,7 +55,6 @@ internal sealed class CheckpointRecorder : IDisposable
             Summaries = history.Summaries.Count > 0 ? history.Summaries : null,
             Plateau = history.Plateau,
             Validation = history.Validation,
-            EarlierPicture = run.Replica.IsValidated ? run.FindEarlierPicture(run.Replica.Step) : null,
             SeededStart = run.Replica.SeededStart,
             StateDict = run.Replica.StateDict,
             Proofs = run.Replica.Proofs is [_, ..] proofs ? proofs : null,

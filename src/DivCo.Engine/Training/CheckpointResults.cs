@@ -72,12 +72,7 @@ public sealed class CheckpointResults(TrainingRun run, CancellationToken runAbor
         Add(saved, checkpoint =>
             checkpoint.HasSampleMetrics
                 ? checkpoint
-                : CheckpointFolder.AddSampleMetrics(
-                    checkpoint,
-                    metrics,
-                    claim: run.Checkpoints.Claim,
-                    earlierPicture: run.FindEarlierPicture(checkpoint.Manifest.Step)
-                )
+                : CheckpointFolder.AddSampleMetrics(checkpoint, metrics, claim: run.Checkpoints.Claim)
         );
 
     /// <summary>Writes the picture of a step, on the calling thread.</summary>

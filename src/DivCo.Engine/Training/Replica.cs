@@ -102,6 +102,9 @@ public abstract class Replica(TrainingConfig config) : IDisposable
     /// <summary>False if this rank has only some shards' state, or has lost it in the middle of a step.</summary>
     public virtual bool HasWholeState => true;
 
+    /// <summary>Number of steps in one pass over the data. Null if they have no length.</summary>
+    public virtual double? StepsPerEpoch => null;
+
     /// <summary>Why the training waits for its data. Null if no reason is known.</summary>
     public virtual string? DataWarning => null;
 

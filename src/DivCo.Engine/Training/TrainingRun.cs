@@ -1,7 +1,6 @@
 using DivCo.Collectives;
 using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
-using DivCo.Formats;
 
 namespace DivCo.Engine.Training;
 
@@ -127,18 +126,6 @@ public sealed record TrainingRun
     public int LastStep => Math.Min(EndsAfter ?? int.MaxValue, Replica.Config.Steps);
 
     public bool IsFirstRank => Communicator.Rank == 0;
-
-    /// <inheritdoc cref="CheckpointEvaluation.EarlierPicture"/>
-    internal int? FindEarlierPicture(int step)
-    {
-        if (File.Exists(Path.Combine(SamplesFolder, TrialFolders.NamePicture(step))))
-        {
-            return null;
-        }
-
-        var files = Directory.Exists(SamplesFolder) ? Directory.GetFiles(SamplesFolder, "*.png") : [];
-        return files.Select(TrialFolders.ParsePicture).Where(earlier => earlier < step).Append(0).Max();
-    }
 }
 
 /// <summary>The result of a run.</summary>

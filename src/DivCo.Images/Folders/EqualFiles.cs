@@ -30,6 +30,9 @@ internal static class EqualFiles
         return groups.SelectMany(equal => equal.Others, (equal, other) => (other, equal.Own[0])).Order();
     }
 
+    /// <summary>Returns the hash of an image's or a pair's content. Null if it can't be read.</summary>
+    public static string? Hash(ImageFile file) => Describe(file, HashAll);
+
     /// <summary>Returns null for a file that can't be read. The scan of the images reports it.</summary>
     private static string? Describe(ImageFile file, Func<string, string> key)
     {

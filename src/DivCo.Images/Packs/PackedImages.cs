@@ -71,6 +71,18 @@ internal sealed class PackedImages(
     public string? FindFile(int number) =>
         source?.FindFile(facts, number) ?? (RowNames is null ? null : CleanName(RowNames[number]));
 
+    /// <summary>Lists the samples in the order of their hashes, so the first ones are a fair choice. Reads each file when its turn comes.</summary>
+    public IEnumerable<ImageIdentity> ListImages()
+    {
+        var files = (source as FolderSource)?.FindUsable(facts.Skipped);
+        foreach (var (number, row) in index.Rows.Index().OrderBy(one => one.Item.Sha256.First))
+        {
+            var ofFile = files is null ? null : EqualFiles.Hash(files[number]);
+            string[] hashes = ofFile is null ? [$"{row.Sha256}"] : [$"{row.Sha256}", ofFile];
+            yield return new(FindFile(number) ?? $"example {number}", hashes);
+        }
+    }
+
     /// <summary>Returns an upload's name for a sample as one line, which is short enough for messages. The upload may come from a stranger.</summary>
     private static string CleanName(string name)
     {

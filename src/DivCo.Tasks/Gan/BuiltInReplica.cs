@@ -4,6 +4,7 @@ using DivCo.Engine.Training;
 using DivCo.Images;
 using DivCo.Platform;
 using DivCo.Sweeps.Settings;
+using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
 using DivCo.Tasks.Torch;
 
@@ -60,6 +61,8 @@ public sealed class BuiltInReplica : Replica
     public override IReadOnlyList<StateDictEntry>? StateDict => _state.Task.StateDict;
 
     public override long Updates => _state.Updates;
+
+    public override double? StepsPerEpoch => EpochFields.CountStepsPerPass(Config.Spec, BatchSource.For(Dataset).Count);
 
     public override string? DataWarning => Dataset.Warning;
 

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json;
 using DivCo.Formats;
 using DivCo.Images;
@@ -15,6 +17,13 @@ internal static class DatasetFile
         WriteIndented = true,
         TypeInfoResolver = UntrustedJson.WithoutNulls,
     };
+
+    /// <summary>Returns the path of the file with this key, which may be any text.</summary>
+    public static string Locate(SweepFolder sweep, string key)
+    {
+        var hash = SHA256.HashData(Encoding.UTF8.GetBytes(key));
+        return sweep.GetDatasetFile(Convert.ToHexStringLower(hash.AsSpan(0, 8)));
+    }
 
     /// <summary>Reads a file. Null if it doesn't exist.</summary>
     /// <exception cref="DatasetException">The file can't be read.</exception>

@@ -1,5 +1,3 @@
-using System.Security.Cryptography;
-using System.Text;
 using DivCo.Api.V1;
 using DivCo.Formats;
 using DivCo.Images;
@@ -67,27 +65,47 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
         {
             var request = DatasetRequest.For(config, Split.Test, dataRoot);
             var recorded = ReadOrWrite(FileOf(request), new Entry(request.Name, request.Path, $"{Split.Test}", None));
-            return recorded.Sha256 == None
-                ? null
-                : throw new DatasetException(
+            if (recorded.Sha256 != None)
+            {
+                throw new DatasetException(
                     $"dataset.path: {request.Path} has no validation images on {Environment.MachineName}, but sweep {sweepFolder.Id} began with some; restore them, or submit the sweep under another id",
                     e
                 );
+            }
+
+            TryWrite(() => new TrainedImages(sweepFolder).Write(() => Open(config, Split.Train), claim));
+            return null;
         }
     }
 
     /// <summary>Finds all images of a sweep, whether they have moved, were uploaded or were downloaded, and checks that they are the same.</summary>
     /// <param name="spec">A complete spec: the stored one, or one with new paths.</param>
-    /// <exception cref="DatasetException">The images are missing, can't be used, are too few for a search, or aren't those of the sweep.</exception>
-    public void CheckAll(SweepSpec spec)
+    /// <param name="earlier">The sweep whose weights the trials take. Null if there is none, or if the sweep has taken them already.</param>
+    /// <exception cref="DatasetException">The images are missing, can't be used, don't give a fair validation set, or aren't those of the sweep.</exception>
+    public void CheckAll(SweepSpec spec, SweepFolder? earlier = null)
     {
         var moved = new DatasetPlaces(sweepFolder).FindMoved(spec);
         foreach (var request in SweepDatasets.ListSources(spec, dataRoot))
         {
             Check(request, moved.GetValueOrDefault(request.Path ?? ""));
-            SearchValidation.Require(spec, WithOwnReader(request) with { Path = Locate(request) });
+            var located = WithOwnReader(request) with { Path = Locate(WithOwnReader(request)) };
+            SearchValidation.Require(spec, located);
+            if (earlier is not null)
+            {
+                new TrainedImages(earlier).RequireUnseen(() => OpenValidation(located));
+            }
         }
     }
+
+    /// <summary>Returns the present place of each image folder and upload, by its path in the sweep's spec.</summary>
+    /// <param name="spec">The sweep's complete spec.</param>
+    /// <exception cref="DatasetException">The sweep's records can't be read.</exception>
+    public Dictionary<string, string> LocateAll(SweepSpec spec) =>
+        SweepDatasets
+            .ListSources(spec, dataRoot)
+            .Where(request => request.Path is not null)
+            .DistinctBy(request => request.Path)
+            .ToDictionary(request => request.Path!, request => Locate(WithOwnReader(request))!);
 
     /// <summary>Checks that new trials would get the same training and test images as the sweep's other trials. Records nothing.</summary>
     /// <param name="request">The training images of the new trials.</param>
@@ -181,16 +199,33 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
             return recorded;
         }
 
+        TryWrite(() => DatasetFile.Write(sweepFolder, file, mine, overwrite: false, claim));
+        return DatasetFile.Read<Entry>(sweepFolder, file) ?? mine;
+    }
+
+    private static void TryWrite(Action write)
+    {
         try
         {
-            DatasetFile.Write(sweepFolder, file, mine, overwrite: false, claim);
+            write();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // If the disk is full, the first checkpoint will fail in the same way. The trial then reports the problem and waits.
         }
+    }
 
-        return DatasetFile.Read<Entry>(sweepFolder, file) ?? mine;
+    /// <summary>Opens the test split that belongs to some training images. Null if there is none. Records nothing.</summary>
+    private static Dataset? OpenValidation(DatasetRequest training)
+    {
+        try
+        {
+            return DatasetCatalog.Open(training with { Split = Split.Test, Flip = false });
+        }
+        catch (DatasetException e) when (e.IsWithoutTestImages)
+        {
+            return null;
+        }
     }
 
     /// <summary>Returns the file of a data set. Its name depends only on the settings that affect <see cref="Dataset.Sha256"/>.</summary>
@@ -208,11 +243,7 @@ public sealed class DatasetRecord(SweepFolder sweepFolder, string? dataRoot, Swe
 
     private string PixelsFileOf(DatasetRequest request) => FileFor($"{request.Path}\n{PackKey.For(request)}");
 
-    private string FileFor(string settings)
-    {
-        var key = SHA256.HashData(Encoding.UTF8.GetBytes(settings));
-        return sweepFolder.GetDatasetFile(Convert.ToHexStringLower(key.AsSpan(0, 8)));
-    }
+    private string FileFor(string settings) => DatasetFile.Locate(sweepFolder, settings);
 
     private sealed record Entry(string Name, string? Path, string Split, string Sha256)
     {

@@ -85,6 +85,47 @@ public sealed class SameAnswerTests : IDisposable
     }
 
     [Fact]
+    public void A_resumption_says_which_trials_continue_and_is_refused_if_none_can()
+    {
+        var sweep = new UntrainedSweep(_results, UntrainedSweep.CreateSearch("s", 4, steps: 10), (_, _) => double.NaN);
+        sweep.State = SweepControl.Stop(sweep.State, index: null);
+        var plan = ResumptionPlanner.Plan(sweep.Finish().State, trial: null, UntrainedSweep.Owner).Plan!;
+        Assert.Equal((3, 1), (plan.ContinuedTrials, plan.NewTrials));
+
+        sweep.State = SweepControl.Resume(sweep.State, index: null);
+        Assert.Equal(0, ResumptionPlanner.Plan(sweep.State, trial: null, UntrainedSweep.Owner).Plan!.ContinuedTrials);
+        var refusal = ResumptionPlanner.Plan(sweep.Finish().State, trial: null, UntrainedSweep.Owner).Refusal;
+        Assert.Mentions(refusal!, "no trial can train", sweep.State.Reason);
+    }
+
+    [Fact]
+    public async Task A_pruned_trial_that_more_steps_take_back_trains_to_a_newer_result()
+    {
+        var spec = CreateSpec(seed: 1);
+        spec.Trial.Steps = 60;
+        spec.Trial.Optimizer = new() { Schedule = "linear", DecayFrom = 10 };
+        spec.Trial.Checkpoint.KeepLast = 6;
+        spec.EarlyTerminate = new() { Type = "asha", MinSteps = 20 };
+        var sweep = new UntrainedSweep(_results, spec, (trial, step) => trial.Index + (1.0 / step)).Finish();
+        Assert.Contains(sweep.State.Trials, trial => trial.PrunedAt == 20);
+
+        var request = new ExtendRequest { Steps = 70 };
+        Assert.Equal(3, sweep.Plan(request).Plan!.ContinuedTrials);
+        await sweep.Extend(request);
+        sweep.Decide();
+        Assert.All(sweep.Finish().Show().Status.Trials, trial => Assert.InRange(trial.ResultStep, 20, 70));
+    }
+
+    [Fact]
+    public void A_trial_with_steps_keeps_the_length_of_an_epoch_after_its_workers_have_gone()
+    {
+        var sweep = new UntrainedSweep(_results, UntrainedSweep.CreateSearch("s", 1, steps: 20), (_, _) => 1);
+        sweep.Advance(sweep.State.Trials[0]);
+        sweep.State = SweepControl.Stop(sweep.State, index: null);
+        Assert.Equal(UntrainedSweep.Every, sweep.Finish().Show().Status.Trials[0].StepsPerEpoch);
+    }
+
+    [Fact]
     public void Another_extension_with_the_same_id_is_no_repetition()
     {
         var first = new ExtendRequest { RequestId = "a", MoreTrials = 1 };

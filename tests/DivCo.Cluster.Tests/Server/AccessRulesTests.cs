@@ -71,6 +71,7 @@ public sealed class AccessRulesTests
                     or "Delete"
                     or "Extend"
                     or "PlanExtension"
+                    or "PlanResumption"
                     or "DeleteTrials"
                     or "Upload"
                 ? AccessRole.Submitter

@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using DivCo.Api.V1;
+using DivCo.Formats;
 using DivCo.Images;
 using DivCo.Images.Packs;
 using DivCo.Sweeps.Settings;
@@ -134,6 +135,59 @@ public sealed class DatasetRecordTests : IDisposable
         Assert.Equal(own.PixelsSha256, Record("project").Open(config, Split.Train).PixelsSha256);
         Directory.Delete(config.Dataset.Path!, recursive: true);
         Assert.Throws<DatasetException>(() => Record("project").Open(config, Split.Train));
+    }
+
+    [Theory]
+    [InlineData("project/images/a", 32, true)]
+    [InlineData("project/images/a", 16, true)]
+    [InlineData("project/images/val/a", 32, false)]
+    [InlineData("other/images/a", 32, false)]
+    public void A_folder_that_has_grown_gives_no_validation_images_that_the_weights_have_seen(
+        string added,
+        int size,
+        bool isRefused
+    )
+    {
+        DrawMany("project/images/a", first: 0, count: 80);
+        Assert.Null(
+            Record("project")
+                .OpenHeldOut(TrainingConfig.Parse(SweepDefaults.Resolve(Complete("project", 32), []), _ => ""))
+        );
+
+        DrawMany(added, first: 80, count: 120);
+        var earlier = new SweepFolder(At("project/results/x"));
+        var refusal = Xunit.Record.Exception(() =>
+            Record("child").CheckAll(Complete(added.Split('/')[0], size), earlier)
+        );
+        Assert.Equal(isRefused, refusal is not null);
+        Assert.Equal(
+            isRefused,
+            refusal is DatasetException && refusal.Message.Contains("start_from: x", StringComparison.Ordinal)
+        );
+
+        SweepSpec Complete(string project, int imageSize)
+        {
+            var trial = new TrialSpec
+            {
+                Dataset = new() { Name = "image-folder", Path = At($"{project}/images") },
+                Model = new() { ImageSize = Value.ForNumber(imageSize) },
+            };
+            var given = new SweepSpec
+            {
+                Name = "x",
+                Trial = trial,
+                Limits = new() { MaxTrials = 1 },
+            };
+            return ResolvedSpec.Of(OpenFields.FillNew(given, source: null)).Complete;
+        }
+
+        void DrawMany(string folder, int first, int count)
+        {
+            foreach (var number in Enumerable.Range(first, count))
+            {
+                DrawImage(At($"{folder}/{number}.png"), shade: (number - 100) / 110f);
+            }
+        }
     }
 
     [Fact]

@@ -205,6 +205,12 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
         return Task.FromResult(SetState(request.Id, State.Queued));
     }
 
+    public override Task<ExtensionPlan> PlanResumption(ResumeRequest request, ServerCallContext context)
+    {
+        cluster.Admit(context, AccessRole.Submitter);
+        return Task.FromResult(new ExtensionPlan { Effects = { $"It continues {request.Id}." } });
+    }
+
     public override Task<ExtensionPlan> PlanExtension(ExtendRequest request, ServerCallContext context)
     {
         cluster.Admit(context, AccessRole.Submitter);

@@ -114,7 +114,12 @@ internal static class DataCheck
         {
             var report = DataReport.Create(trial, needsTest, picture, withDetails);
             var root = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
-            SearchValidation.Require(spec.Complete, DatasetRequest.For(trial, Split.Train, root));
+            var path = DatasetRequest.For(trial, Split.Train, root).Path;
+            foreach (var request in SweepDatasets.ListSources(spec.Complete, root).Where(one => one.Path == path))
+            {
+                SearchValidation.Require(SearchValidation.KeepHoldOut(spec), request);
+            }
+
             return report;
         }
     }

@@ -6,7 +6,6 @@ using DivCo.Cli.Output;
 using DivCo.Cli.Spec;
 using DivCo.Formats;
 using DivCo.Sweeps.Settings;
-using DivCo.Workers;
 using Grpc.Core;
 
 namespace DivCo.Cli.Commands;
@@ -38,9 +37,7 @@ internal static class StartingTrial
         RequireTrust(spec, source, arguments);
         if (sweeps.Folder is not null)
         {
-            var places = new DatasetPlaces(new(source.Sweep.Status.Results));
-            var root = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
-            DatasetFields.Replace(spec, (_, path) => places.List(path, root)[0]);
+            StoredImages.Locate(spec, new(source.Sweep.Status.Results), source.Sweep.Spec, keepsUploads: false);
         }
 
         return SweepDraft.Empty.Change(FieldChanges.ParseFile(SweepDocument.Write(spec)));

@@ -4,6 +4,7 @@ using DivCo.Cluster.Options;
 using DivCo.Cluster.Results;
 using DivCo.Formats;
 using DivCo.Images;
+using DivCo.Images.Folders;
 using DivCo.Sweeps.Settings;
 using DivCo.Workers;
 using Grpc.Core;
@@ -55,6 +56,7 @@ internal sealed class SweepAdmission(
     /// <param name="resolved">The spec of the new trials.</param>
     /// <param name="existing">The sweep that gets the trials. Null for a new sweep.</param>
     /// <param name="hasSucceeded">True if the submission repeats a sweep that has succeeded.</param>
+    /// <param name="earlier">Id of the sweep whose weights the trials take. Null if there is none, or if the sweep has taken them already.</param>
     /// <returns>The spec to store. For images that have moved, it has the path under which the sweep knows them.</returns>
     /// <exception cref="RpcException">A check failed.</exception>
     public async Task<SweepSpec> Check(
@@ -62,7 +64,8 @@ internal sealed class SweepAdmission(
         ResolvedSpec resolved,
         Sweep? existing,
         ServerCallContext context,
-        bool hasSucceeded = false
+        bool hasSucceeded = false,
+        string? earlier = null
     )
     {
         var spec = resolved.Complete;
@@ -80,7 +83,8 @@ internal sealed class SweepAdmission(
         try
         {
             var places = new DatasetPlaces(options.GetSweepFolder(id));
-            if (await CheckDataWhereItIs(id, spec, mustFinish: hasSucceeded) is { } fault)
+            var asked = SearchValidation.KeepHoldOut(resolved);
+            if (await CheckDataWhereItIs(id, asked, mustFinish: hasSucceeded, earlier) is { } fault)
             {
                 throw new DatasetException(fault);
             }
@@ -194,12 +198,12 @@ internal sealed class SweepAdmission(
     /// Calls <see cref="CheckData"/> on a server that has the data. A gateway only has uploads, so it asks a worker for other data sets, and to try networks. If no
     /// worker answers, the trials report errors when they start.
     /// </summary>
-    private async Task<string?> CheckDataWhereItIs(string id, SweepSpec spec, bool mustFinish)
+    private async Task<string?> CheckDataWhereItIs(string id, SweepSpec spec, bool mustFinish, string? earlier)
     {
         var isSent = DatasetFields.PathsIn(spec) is [_, ..] paths && paths.All(one => DatasetFields.IsUpload(one.Path));
         if (options.Role != ServerRole.Gateway || (isSent && !OwnNetworkFields.AreSet(spec)))
         {
-            return await CheckData(id, spec, mustFinish, options, time);
+            return await CheckData(id, spec, mustFinish, earlier, options, time);
         }
 
         var unanswered = mustFinish ? DescribeUncompared(id, "no worker has compared its images") : null;
@@ -210,7 +214,7 @@ internal sealed class SweepAdmission(
             );
             return worker is null
                 ? unanswered
-                : await grains.GetGrain<IDataCheckGrain>(worker.Device.Id).Check(id, spec, mustFinish);
+                : await grains.GetGrain<IDataCheckGrain>(worker.Device.Id).Check(id, spec, mustFinish, earlier);
         }
         catch (Exception e) when (e is OrleansException or TimeoutException)
         {
@@ -227,6 +231,7 @@ internal sealed class SweepAdmission(
         string id,
         SweepSpec spec,
         bool mustFinish,
+        string? earlier,
         ServerOptions options,
         TimeProvider time
     )
@@ -242,7 +247,7 @@ internal sealed class SweepAdmission(
                     () =>
                     {
                         using var reading = new ReadingScope(_ => { }, _checkTimeout, ended); // the trials continue the pack
-                        record.CheckAll(spec);
+                        record.CheckAll(spec, earlier is null ? null : options.GetSweepFolder(earlier));
                         ProbeNetworks(spec, folder, options);
                     },
                     ended
@@ -289,12 +294,12 @@ public interface IDataCheckGrain : IGrainWithStringKey
 {
     /// <inheritdoc cref="SweepAdmission.CheckData"/>
     [Orleans.Concurrency.AlwaysInterleave]
-    Task<string?> Check(string id, SweepSpec spec, bool mustFinish);
+    Task<string?> Check(string id, SweepSpec spec, bool mustFinish, string? earlier);
 }
 
 [DevicePlacement]
 internal sealed class DataCheckGrain(ServerOptions options, TimeProvider time) : Grain, IDataCheckGrain
 {
-    public Task<string?> Check(string id, SweepSpec spec, bool mustFinish) =>
-        SweepAdmission.CheckData(id, spec, mustFinish, options, time);
+    public Task<string?> Check(string id, SweepSpec spec, bool mustFinish, string? earlier) =>
+        SweepAdmission.CheckData(id, spec, mustFinish, earlier, options, time);
 }

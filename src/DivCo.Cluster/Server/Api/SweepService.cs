@@ -186,7 +186,15 @@ internal sealed class SweepService(
                 request.Inexact
             );
         });
-        return change.Sweep!;
+        return new(change.Sweep) { SubmitNotice = string.Join(' ', change.Plan?.Effects ?? []) };
+    }
+
+    public override async Task<ExtensionPlan> PlanResumption(ResumeRequest request, ServerCallContext context)
+    {
+        var change = await _sweeps.Change(request.Id, context, (coordinator, trial) =>
+            coordinator.PlanResumption(trial, SweepCaller.GetRequester(context), request.Inexact)
+        );
+        return change.Plan!;
     }
 
     public override async Task<DeleteSweepResponse> Delete(DeleteSweepRequest request, ServerCallContext context)

@@ -68,7 +68,8 @@ internal sealed class SweepSubmitter(
         }
 
         var hasSucceeded = existing is { Status.State: State.Succeeded };
-        var known = await admission.Check(id, resolved, existing: null, context, hasSucceeded);
+        var start = source is null ? null : CheckpointAddress.ParseStart(spec.Trial.StartFrom);
+        var known = await admission.Check(id, resolved, existing: null, context, hasSucceeded, start?.Sweep);
         var requester = SweepCaller.GetRequester(context);
         var recorded = SweepCall.Read(options.GetSweepFolder(id));
         var call = given is null ? null : AdmitCall(id, spec, given, recorded, existing, context);
@@ -251,7 +252,7 @@ internal sealed class SweepSubmitter(
         }
 
         // The data may have changed, so they must not be compared with those of the present folder.
-        await admission.Check(SweepId.Create("new"), resolved, existing: null, context);
+        await admission.Check(SweepId.Create("new"), resolved, existing: null, context, earlier: id);
         var spec = resolved.Complete;
         await admission.CheckDemand(spec, sweep.Status.SubmittedBy);
         if (request.TrustCode)

@@ -19,6 +19,7 @@ internal static class AccessRules
         ["/divco.v1.SweepService/History"] = AccessRole.Viewer,
         ["/divco.v1.SweepService/Extend"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/PlanExtension"] = AccessRole.Submitter,
+        ["/divco.v1.SweepService/PlanResumption"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/Submit"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/Stop"] = AccessRole.Submitter,
         ["/divco.v1.SweepService/Resume"] = AccessRole.Submitter,

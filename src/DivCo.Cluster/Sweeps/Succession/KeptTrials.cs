@@ -71,6 +71,7 @@ internal static class KeptTrials
         var report = TrialReport.None with
         {
             Times = old.Report.Times,
+            StepsPerEpoch = old.Report.StepsPerEpoch,
             ValidationMetrics = old.Report.ValidationMetrics,
         };
         var trial = old with { Run = 1, Values = [], Report = report };
@@ -80,7 +81,9 @@ internal static class KeptTrials
         }
 
         var step = checkpoints.Count == 0 ? 0 : checkpoints[^1].Step;
-        var staysHalted = checkpoints.Count > 0 && old.Phase == TrialPhase.Stopped;
+
+        // A pruned trial that goes back behind its comparison must train again, or it would never get a newer result.
+        var staysHalted = checkpoints.Count > 0 && old.Phase == TrialPhase.Stopped && (old.PrunedAt ?? 0) <= step;
 
         // A trial that goes back to an earlier step meets the later changes at that step.
         var changes = old.Changes.Select(change => change with { Step = Math.Min(change.Step, step) });
@@ -95,7 +98,7 @@ internal static class KeptTrials
 
             // With more steps, no stopping rule may halt the trials that had reached the end. One of them is the winner.
             LastCheckedStep = old.Phase == TrialPhase.Succeeded ? TrialRecord.NeverCheck : old.LastCheckedStep,
-            PrunedAt = staysHalted && old.PrunedAt <= step ? old.PrunedAt : null,
+            PrunedAt = staysHalted ? old.PrunedAt : null,
             NotFiniteAt = changedFrom is null && old.NotFiniteAt <= step ? old.NotFiniteAt : null,
             Checkpoints = checkpoints,
             Collapse = old.HasDiverged ? new() : old.Collapse,

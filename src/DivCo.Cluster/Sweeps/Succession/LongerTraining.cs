@@ -74,7 +74,7 @@ internal static class LongerTraining
             : null;
     }
 
-    /// <summary>Returns true if a trial trains on with the new length. A stopping rule's verdict stays, and so does that of the patience.</summary>
+    /// <summary>Returns true if a trial trains on with the new length. The verdicts of a stopping rule and of the patience stay, unless their steps are repeated.</summary>
     public static bool Continues(CoordinatorState before, CoordinatorState next, TrialRecord trial)
     {
         if (trial.IsDeleted)
@@ -82,17 +82,22 @@ internal static class LongerTraining
             return false;
         }
 
-        var isPruned = trial is { Halt: TrialHalt.Pause or TrialHalt.Stop, Checkpoints.Count: > 0 };
+        var shared = FindLastSharedStep(before, next, trial);
+        var keepsVerdict = trial.Checkpoints.Any(kept => kept.Step <= shared && kept.Step >= (trial.PrunedAt ?? 0));
+        var isPruned = trial.Halt is TrialHalt.Pause or TrialHalt.Stop && keepsVerdict;
         var hasLostPatience =
             trial.Phase == TrialPhase.Succeeded && trial.Step < SweepPlan.GetLastStep(before.Spec!, trial);
         return !isPruned && (!hasLostPatience || GoesBack(before, next, trial));
     }
 
     /// <summary>Returns true if a trial has trained steps that get other learning rates with the new length.</summary>
-    public static bool GoesBack(CoordinatorState before, CoordinatorState next, TrialRecord trial)
+    public static bool GoesBack(CoordinatorState before, CoordinatorState next, TrialRecord trial) =>
+        trial.Checkpoints is [.., var last] && last.Step > FindLastSharedStep(before, next, trial);
+
+    private static int FindLastSharedStep(CoordinatorState before, CoordinatorState next, TrialRecord trial)
     {
         var old = SweepPlan.Resolve(before.Spec!, trial);
         var longer = SweepPlan.Resolve(next.Spec!, next.Trials[trial.Index]);
-        return trial.Checkpoints is [.., var last] && last.Step > LearningRateSchedule.FindLastSharedStep(old, longer);
+        return LearningRateSchedule.FindLastSharedStep(old, longer);
     }
 }

@@ -205,6 +205,11 @@ internal sealed class SweepView(SweepFolder folder, LiveTrials live, bool isSimu
             view.Variety = variety;
         }
 
+        if (trial.Report.StepsPerEpoch is { } stepsPerEpoch)
+        {
+            view.StepsPerEpoch = stepsPerEpoch;
+        }
+
         if (ranking.RankOf(trial) is { } rank)
         {
             view.Rank = rank;

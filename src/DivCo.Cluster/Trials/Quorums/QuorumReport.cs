@@ -52,6 +52,9 @@ public sealed record QuorumReport(
     /// <summary>Null until the worker has created a Python step, or has found that it lacks something.</summary>
     public WorkerFitness? Fitness { get; init; }
 
+    /// <summary>Number of steps in one pass over the data. Null until the worker has opened them, or if they have no length.</summary>
+    public double? StepsPerEpoch { get; init; }
+
     /// <summary>True if the worker refuses to train, because the training has diverged.</summary>
     public bool HasDiverged { get; init; }
 

@@ -41,11 +41,16 @@ internal abstract class DeviceTrial(
 
     private volatile bool _isPreloading = true;
 
+    /// <summary>0 if it's unknown. Other threads read it, so they mustn't ask the replica.</summary>
+    private double _stepsPerEpoch;
+
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
     private volatile bool _awaitsExplanation;
 
     public override bool IsPreloading => _isPreloading;
+
+    public override double? StepsPerEpoch => _stepsPerEpoch > 0 ? _stepsPerEpoch : null;
 
     public override bool AwaitsExplanation => _awaitsExplanation;
 
@@ -430,6 +435,7 @@ internal abstract class DeviceTrial(
                 var (trial, config) = TrustedTrial.Read(Ticket, options);
                 CheckMemory(config, workers: 1);
                 Replica = CreateReplica(trial, config, cancel);
+                _stepsPerEpoch = Replica.StepsPerEpoch ?? 0;
             }
 
             return Replica;

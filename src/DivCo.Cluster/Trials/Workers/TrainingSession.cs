@@ -146,6 +146,7 @@ internal sealed class TrainingSession : IDisposable
                 Fitness = _trial.Fitness,
                 IsPreloading = _trial.IsPreloading,
                 Room = _trial.Room,
+                StepsPerEpoch = _trial.StepsPerEpoch,
             };
         }
     }

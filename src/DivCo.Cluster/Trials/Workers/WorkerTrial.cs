@@ -56,6 +56,9 @@ internal abstract class WorkerTrial(
     /// <inheritdoc cref="QuorumReport.Fitness"/>
     public WorkerFitness? Fitness { get; protected set; }
 
+    /// <inheritdoc cref="QuorumReport.StepsPerEpoch"/>
+    public virtual double? StepsPerEpoch => null;
+
     /// <inheritdoc cref="QuorumReport.IsPreloading"/>
     public virtual bool IsPreloading => false;
 

@@ -124,6 +124,10 @@ public static class EpochFields
     public static double? CountStepsPerPass(TrialSpec trial) =>
         CountSteps(trial, epochs: CountShards(trial)) / (double)CountShards(trial);
 
+    /// <summary>Returns the steps in which a built-in task passes over so many examples.</summary>
+    public static double? CountStepsPerPass(TrialSpec trial, int examples) =>
+        CountStepsPerPass(new(trial) { Loader = new() { Examples = examples } });
+
     /// <summary>Returns the steps in which a trial completes its epochs. Null if its rows weren't counted.</summary>
     internal static long? CountSteps(TrialSpec trial) => CountSteps(trial, trial.Epochs);
 
