@@ -269,6 +269,13 @@ class StepRead(TypedDict):
     seconds: float | None
 
 
+FileUse = Literal["trial", "check", "visit"]
+
+
+class InspectedSetup(TypedDict):
+    may_become_first: bool
+
+
 ObservationKind = Literal[
     "source",
     "variable",
@@ -305,7 +312,6 @@ class ObservedStep(TypedDict):
 Precision = Literal["tf32", "float32", "bf16"]
 
 
-FileUse = Literal["trial", "check", "visit"]
 ChildDevice = Literal["cpu", "cuda"]
 
 
@@ -339,10 +345,6 @@ class PythonStepDefinition(TypedDict):
     own_seed: OwnSeed | None
     validates: bool
     chooses_gpu_by_rank: bool
-
-
-class InspectedSetup(TypedDict):
-    may_become_first: bool
 
 
 class PackedCode(TypedDict):
