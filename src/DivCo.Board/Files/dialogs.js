@@ -23,7 +23,7 @@ async function showPlan(form) {
   if (!plan || (values.length > 0 && !values.some(Boolean))) return;
   await new Promise(over => setTimeout(over, TYPING));
   if (fields !== readFields()) return;
-  const answer = await request(`${form.action}/plan`, { form: fields }).catch(() => null);
+  const answer = await request(`${form.action}/plan`, { form: [...new FormData(form)] }).catch(() => null);
   const text = answer && (await (answer.ok ? answer.text() : readRefusal(answer)));
   if (fields !== readFields()) return;
   plan.classList.toggle('bad', !answer?.ok);
