@@ -2,7 +2,8 @@
 
 PYTHONPATH=src/python tests/null-gpu/run "$DIVCO_TEST_CUDA_PYTHON" tests/DivCo.Bench/real_size/eight_gpus.py [CASE ...]
 
-docs/benchmarks.md explains the assumptions.
+The estimate assumes an A100, the constants below, and that NCCL's eight channels reach NVLink's bandwidth.
+It leaves out audits, reports, checkpoints, and any slowness of deterministic kernels.
 """
 
 import argparse
