@@ -22,6 +22,7 @@ import workspace
 from divco._child.worker import Worker
 from divco._client.local_worker import preserve_process
 from divco._core.errors import StepError
+from forked_shards import Shard, run_shards
 from stand_in import Trial, imitate_bundle, read_ledgers
 
 pytestmark = pytest.mark.usefixtures("no_generators_of_libraries")
@@ -157,6 +158,26 @@ class TestResuming:
         finish(start(log_and_rotate, is_exact=is_exact).load(3, checkpoint))
         assert read_tree() == ROTATED
         assert not glob.glob(".divco-files/*/[0-9]")
+
+    @pytest.mark.parametrize("slower", [0, 1])
+    def test_each_shard_gets_its_lines_back_although_one_had_got_further(self, slower):
+        folder = pathlib.Path("results/sweep/trials/0").absolute()
+
+        def main():
+            return create_loop(lambda step: append(f"log-{os.environ['RANK']}", step))
+
+        def train_until_the_kill(seat):
+            shard = Shard(seat, main, folder=folder).train(3, audits=())
+            checkpoint = shard.save_all()
+            shard.train(5, audits=())
+            if seat.shard == slower:
+                shard.worker.training.files.count = lambda _: None
+            shard.train(6, audits=())
+            return checkpoint
+
+        checkpoint, _ = run_shards(2, train_until_the_kill)
+        run_shards(2, lambda seat: Shard(seat, main, folder=folder).load(3, checkpoint).train(8, audits=()).step)
+        assert [read("log-0"), read("log-1")] == [ROTATED["output/log"]] * 2
 
     def test_a_trial_without_journals_and_a_ledger_finishes(self):
         checkpoint = interrupt(log_and_rotate)

@@ -31,7 +31,7 @@ class Ledger:
             step: A path that a step has changed, and that step if the path was new.
             content: A path, and its fingerprint when a checkpoint began.
             time: A step, and the time at which its checkpoint began.
-            undone: A path that a resume has brought back, and the number of steps that had ended by then.
+            undone: A path that a resume has brought back, and the most steps that any shard had ended by then.
             journals: "from", and the first step that they can undo.
     """
 

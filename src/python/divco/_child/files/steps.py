@@ -70,8 +70,7 @@ class Steps:
     def attach(self, counts_file: int, ledger_file: int, is_exact: bool) -> None:
         """Takes the trial's files. A step that isn't exact may write something else the second time."""
         self._counts = os.dup(counts_file)
-        count = os.pread(counts_file, _COUNT_BYTES, self._shard * _SHARD_BYTES)
-        self.done = int.from_bytes(count, "little") if is_exact else 0
+        self.done = self._read_counts().get(self._shard, 0) if is_exact else 0
         self.ledger.attach(ledger_file)
         if not self.ledger.facts:  # a deleted trial may have had the same folder
             self._delete_journals(self._list_journals())
@@ -85,8 +84,9 @@ class Steps:
         if self._counts is not None and (began := self.ledger.facts["time"].get(str(step))):
             self._lost_time = (began, os.fstat(self._counts).st_mtime)
         later = [start for start in self._list_journals() if start >= step]
+        furthest = max([self.done, *self._read_counts().values()])  # a kill may find the shards a step apart
         for start in reversed(later):
-            self.ledger.add("undone", dict.fromkeys(self.open_journal(start).undo(), self.done))
+            self.ledger.add("undone", dict.fromkeys(self.open_journal(start).undo(), furthest))
         self._delete_journals(later)
 
     def go_on(self) -> None:
@@ -185,6 +185,14 @@ class Steps:
             )
             raise self.refusal
 
+    def _read_counts(self) -> dict[int, int]:
+        """Returns `done` of each shard."""
+        if self._counts is None:
+            return {}
+        starts = range(0, os.fstat(self._counts).st_size, _SHARD_BYTES)
+        counts = [os.pread(self._counts, _COUNT_BYTES, start) for start in starts]
+        return {shard: int.from_bytes(count, "little") for shard, count in enumerate(counts)}
+
     def _is_from_lost_steps(self, path: str) -> bool:
         began, ended = self._lost_time
         is_beside_outputs = os.path.dirname(path) == self.store.project or paths.is_below_any(
@@ -234,7 +242,7 @@ class _Journaled(Scope):
     def holds_lines(self, path: str) -> bool:
         """A resume cuts no shared log, so a repeated step adds no line there."""
         steps = self._steps
-        return steps.position < steps.done and steps.ledger.facts["undone"].get(path) != steps.done
+        return steps.position < steps.done and steps.ledger.facts["undone"].get(path, 0) < steps.done
 
     def note_read(self, file: Any) -> None:
         self._steps.check_read(file)
