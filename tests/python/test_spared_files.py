@@ -191,6 +191,14 @@ def test_a_first_setup_stays_although_a_faster_shard_has_begun_the_ledger(saved)
     assert MODEL.read_text() == "new"
 
 
+@pytest.mark.parametrize("results", ["output", "output/logs"])
+def test_a_setup_that_would_delete_the_results_is_refused(saved, results):
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), results, "trial", [], None, Seat(0, None))
+    with pytest.raises(StepError, match=f"deletes output,.* {results};"), files.setting_up():
+        shutil.rmtree("output", ignore_errors=True)
+    assert LOG.read_text() == "log"
+
+
 def test_an_archive_that_the_setup_keeps_open_is_refused(saved):
     files = create_files()
     with files.setting_up():

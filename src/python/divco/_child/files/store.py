@@ -26,7 +26,7 @@ class Store:
 
     def __init__(self, project: str, results: str | None):
         self.project = project
-        self._results = results
+        self.results = results
         self._base = project if _can_hold_store(project) else os.path.realpath(os.path.expanduser("~"))
         self.folder = f"{self._base}/{paths.STORE}"
 
@@ -76,8 +76,8 @@ class Store:
 
     def put_aside(self, path: str, is_moved: bool) -> None:
         """Saves a file that is in an undo's way, and that somebody else may have written. Tells the user its place."""
-        can_use_results = self._results and os.access(self._results, os.W_OK)
-        parent = self._results if can_use_results else self._base
+        can_use_results = self.results and os.access(self.results, os.W_OK)
+        parent = self.results if can_use_results else self._base
         folder = tempfile.mkdtemp(prefix=f"divco-kept-{time.strftime('%Y%m%d')}-", dir=parent)
         place = f"{folder}/{os.path.basename(path)}"
         if is_moved:
