@@ -33,9 +33,9 @@ ACTIONS = {
     "rename": "if os.path.exists(FIRST):\n    os.replace(FIRST, SECOND)",
     "copy": "if os.path.exists(FIRST):\n    shutil.copy(FIRST, SECOND)",
     "delete": "pathlib.Path(FIRST).unlink(missing_ok=True)",
-    "read": "seen += read_number(FIRST)",
-    "read the log": 'log.flush()\nseen += read_number("out/log")',
-    "list": 'seen += len(os.listdir("out")) / 8',
+    "read": "from_files += read_number(FIRST)",
+    "read the log": 'log.flush()\nfrom_files += read_number("out/log")',
+    "list": 'from_files += len(os.listdir("out")) / 8',
     "new folder": 'os.mkdir(f"out/NAME-{NUMBER}")\npathlib.Path(f"out/NAME-{NUMBER}/file").write_text("text")',
     "move a folder": 'for old in sorted(glob.glob("out/*-*"))[:1]:\n    os.rename(old, f"out/NAME-{NUMBER}")',
     "delete a folder": 'for old in sorted(glob.glob("out/*-*"))[:-1]:\n    shutil.rmtree(old)',
@@ -69,8 +69,8 @@ def draw(random):
 
 
 def create_start(folder):
-    setup = f'{FOLDERS[folder]}\nlog = open("out/log", "w")\nseen = 0.0'
-    return Part(setup=setup, before="shift += seen")
+    setup = f'{FOLDERS[folder]}\nlog = open("out/log", "w")\nfrom_files = 0.0'
+    return Part(setup=setup, before="shift += from_files")
 
 
 def create_part(use, name):

@@ -198,7 +198,8 @@ def _train_stage(file, project, start, checkpoint, events, audits, seat):
                 _die_later(event.lost, functools.partial(seat.die, stage))
                 trial.train(STEPS, audits)
             return stage
-        trial.validate()
+        if event.step not in trial.validations:  # a trial never validates a step again that has its result
+            trial.validate()
 
     trial.train(STEPS, audits)
     stage = Stage(trial.warning, trial.validations, weights=_hash_weights(trial.worker.step.module, seat.shard))

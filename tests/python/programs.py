@@ -219,7 +219,7 @@ class Program:
         if self.files:
             chosen.append(file_parts.create_start(self.folder))
             chosen += [file_parts.create_part(use, f"use{number}") for number, use in enumerate(self.files)]
-            declarations.append("nonlocal seen")
+            declarations.append("nonlocal from_files")
 
         # Only then does a plain script have the random numbers of shards that take turns.
         takes_turns = self.shards > 1 and not self.has_ddp

@@ -324,7 +324,8 @@ class TestWarnings:
 
         whole = Trial(main).train(3)
         assert whole.warning is None
-        assert Trial(main).load(3, whole.save()).worker.step.module.meter.count == 3
+        checkpoint = whole.save()
+        assert Trial(main).load(3, checkpoint).worker.step.module.meter.count == 3
 
     def test_a_time_in_the_extra_state_is_refused(self):
         class Step(Quiet):

@@ -17,7 +17,7 @@ _HUB_LOGS = ("datasets.utils.", "diffusers.utils.logging.", "huggingface_hub.", 
 _FORMATS = ("matplotlib.", "numpy.set_printoptions", "pandas.", "plotly.", "seaborn.", "torch._tensor_str.")
 _SPEED = ("cv2.ocl.", "cv2.getNumThreads", "numba.", "torch.autograd.", "torch.get_num_", "torch.multiprocessing.")
 _CHECKS = ("torch._dynamo.", "torch.distributions.distribution.")
-_SEEDS_AND_DEVICES = ("numpy.random.", "torch.accelerator.", "torch.cuda.", "torch.random.")
+_SEEDS_AND_DEVICES = ("numpy.random.", "torch.accelerator.", "torch.cuda.", "torch.distributed.", "torch.random.")
 _SWITCHES = ("torch.set_default_", "torch.set_float32_matmul_precision", "torch.use_deterministic_algorithms")
 
 

@@ -176,7 +176,7 @@ class Device:
             )
         if _BUSY in reason:
             return DeviceError(
-                f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of an "
+                f"{reason}; if the GPU is in exclusive mode, it admits only one process: give each shard of a "
                 "loop its own GPU, start servers with --python-only, or run nvidia-smi --compute-mode=DEFAULT"
             )
         if loss:
