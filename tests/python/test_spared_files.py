@@ -194,9 +194,36 @@ def test_a_first_setup_stays_although_a_faster_shard_has_begun_the_ledger(saved)
 @pytest.mark.parametrize("results", ["output", "output/logs"])
 def test_a_setup_that_would_delete_the_results_is_refused(saved, results):
     files = TrialFiles(imitate_bundle(torch.nn.Identity), results, "trial", [], None, Seat(0, None))
-    with pytest.raises(StepError, match=f"deletes output,.* {results};"), files.setting_up():
+    with pytest.raises(StepError, match=f"deletes output,.*/{results};"), files.setting_up():
         shutil.rmtree("output", ignore_errors=True)
     assert LOG.read_text() == "log"
+
+
+@pytest.mark.parametrize(
+    ("use", "delete"), [("trial", lambda: shutil.rmtree("results/old")), ("check", lambda: os.system("rm -r results"))]
+)
+def test_a_setup_that_deletes_a_sweep_is_refused_and_the_sweep_stays(use, delete):
+    weights = pathlib.Path("results/old/weights")
+    weights.parent.mkdir(parents=True)
+    weights.write_bytes(bytes(2 << 20))
+    weights.with_name("spec.yaml").touch()
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), "results", use, [], None, Seat(0, None))
+    with pytest.raises(StepError, match="deletes .*results/old,"), files.setting_up():
+        delete()
+    files.close()
+    assert weights.stat().st_size == 2 << 20
+
+
+def test_what_a_server_writes_while_a_program_runs_is_not_undone():
+    summary = pathlib.Path("results/running/sweep.json")
+    summary.parent.mkdir(parents=True)
+    summary.write_text("old")
+    summary.with_name("spec.yaml").touch()
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), "results", "check", [], None, Seat(0, None))
+    with files.setting_up():
+        os.system("cd results && echo newer > running/sweep.json")
+    files.close()
+    assert summary.read_text() == "newer\n"
 
 
 def test_an_archive_that_the_setup_keeps_open_is_refused(saved):

@@ -22,7 +22,6 @@ from divco._child.files.journal import Change
 from divco._child.files.scope import Scope
 from divco._child.patches import imports
 from divco._core.audit_events import pausing
-from divco._core.errors import StepError
 from divco._core.replacing import NOTHING, Replacing
 
 Function = Callable[..., Any]
@@ -261,12 +260,9 @@ def _remove_tree(current: Scope, function: Function, /, path: Any, *more: Any, *
         if current.view is not None and is_protected and paths.is_folder(current.find(folder)):
             current.view.hide(folder)
             return
-        results = current.journal.store.results
-        if folder and results and paths.is_within(os.path.realpath(results), folder):
-            raise StepError(
-                f"your code deletes {os.fsdecode(path)}, but divco keeps its sweeps in {results}; "
-                'give your code another folder, or give divco one, as in results="sweeps"'
-            )
+        store = current.journal.store
+        if folder and store.results and (paths.is_within(store.results, folder) or store.find_sweep(folder) == folder):
+            raise store.explain_deletion(os.fsdecode(path))
     function(path, *more, **options)
 
 

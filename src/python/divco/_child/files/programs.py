@@ -48,13 +48,19 @@ class Watch:
         most = _MOST_PATHS if scope.view is None else _MOST_VIEWED_PATHS
         self._named = self._keep(itertools.islice(_walk(named), most))
         self._guarded = self._keep(itertools.islice(_walk(scope.guarded), _MOST_GUARDED_PATHS))
+        self._sweeps = {path: scope.journal.store.find_sweep(path) for path in self._guarded | self._named}
         scope.programs.append(self._finish)
 
     def _finish(self) -> None:
         """A change of a path that the command doesn't name stays unsealed, because it may be somebody else's."""
         scope = self._scope
+        store = scope.journal.store
+        deleted = {sweep for sweep in set(self._sweeps.values()) if sweep and not store.find_sweep(sweep)}
+
+        # The other changes in a sweep are those of its server.
         stamps = self._guarded | self._named
-        self.changed = [path for path in stamps if paths.stamp(path) != stamps[path] and scope.journal.claim(path)]
+        own = [path for path in stamps if not self._sweeps[path] or self._sweeps[path] in deleted]
+        self.changed = [path for path in own if paths.stamp(path) != stamps[path] and scope.journal.claim(path)]
         unchanged = self._added.difference(self.changed)
         scope.journal.release(lambda entry: entry.path in unchanged)
         for path in filter(self._named.__contains__, self.changed):
@@ -63,12 +69,14 @@ class Watch:
             scope.get_pending()[path] = Change.REPLACE
 
         listed = [f"{path}/{name}" for path, names in self._folders.items() for name in _list_names(path) - names]
-        new = [path for path in (*self._missing, *listed) if os.path.lexists(path)]
+        new = [path for path in (*self._missing, *listed) if os.path.lexists(path) and not store.find_sweep(path)]
         self.created = [path for path in new if paths.is_users(path, scope.project) and scope.journal.adopt(path)]
         for path in self.created:
             scope.note_written(path, Change.UNLINK, is_new=True)
             scope.get_pending()[path] = Change.UNLINK
         self._repair()
+        if deleted:
+            raise store.explain_deletion(min(deleted))
 
     def _repair(self) -> None:
         """Moves the changes of existing paths into the view, if there is one."""

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 from divco._child.files import paths
 from divco._child.process import user_warnings
+from divco._core.errors import StepError
 
 SHARED = "shared"
 """The writer of a log or a folder that several trials use, or that was there before them."""
@@ -26,7 +27,7 @@ class Store:
 
     def __init__(self, project: str, results: str | None):
         self.project = project
-        self.results = results
+        self.results = results and os.path.realpath(results)
         self._base = project if _can_hold_store(project) else os.path.realpath(os.path.expanduser("~"))
         self.folder = f"{self._base}/{paths.STORE}"
 
@@ -36,6 +37,20 @@ class Store:
 
     def expand(self, name: str) -> str:
         return os.path.join(self._base, name)
+
+    def find_sweep(self, path: str) -> str:
+        """Returns the folder of the sweep in the results that has a path. Empty for any other path."""
+        if not self.results or not path.startswith(f"{self.results}/"):
+            return ""
+        name = path.removeprefix(f"{self.results}/").partition("/")[0]
+        return f"{self.results}/{name}" if os.path.exists(f"{self.results}/{name}/spec.yaml") else ""
+
+    def explain_deletion(self, path: str) -> StepError:
+        """Returns the error for code that deletes a sweep, or a folder around the results."""
+        return StepError(
+            f"your code deletes {path}, but divco keeps its sweeps in {self.results}; "
+            'give your code another folder, or give divco one, as in results="sweeps"'
+        )
 
     def read_writer(self, path: str) -> str:
         """Returns the name of the trial that has written a path last, or SHARED. Empty if that's unknown."""
