@@ -9,7 +9,7 @@ namespace DivCo.Workers;
 /// include images which the weights have seen.
 /// </summary>
 /// <param name="sweep">The sweep that has trained on the images.</param>
-internal sealed class TrainedImages(SweepFolder sweep)
+public sealed class TrainedImages(SweepFolder sweep)
 {
     /// <summary>Any usual share of a larger folder has some of so many images.</summary>
     private const int MostImages = 1000;
@@ -24,6 +24,17 @@ internal sealed class TrainedImages(SweepFolder sweep)
         {
             string[] hashes = [.. openTraining().ListImages().Take(MostImages).SelectMany(image => image.Hashes)];
             DatasetFile.Write(sweep, Path, hashes, overwrite: false, claim);
+        }
+    }
+
+    /// <summary>Gives the record to a new folder, in which the sweep's weights go on.</summary>
+    /// <exception cref="IOException">The record can't be written.</exception>
+    /// <exception cref="DatasetException">The record can't be read.</exception>
+    public void CopyTo(SweepFolder successor)
+    {
+        if (DatasetFile.Read<string[]>(sweep, Path) is { } hashes)
+        {
+            DatasetFile.Write(successor, new TrainedImages(successor).Path, hashes, overwrite: true, claim: null);
         }
     }
 

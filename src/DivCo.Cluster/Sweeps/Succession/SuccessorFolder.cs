@@ -67,6 +67,10 @@ internal sealed class SuccessorFolder(
         {
             new DatasetRecord(folder, dataRoot: null).CopyTo(_draft);
         }
+        else
+        {
+            new TrainedImages(folder).CopyTo(_draft);
+        }
 
         var sources = Directory.Exists(folder.Sources) ? Directory.GetDirectories(folder.Sources) : [];
         foreach (var source in sources.Where(path => SweepFolder.IsResult(Path.GetRelativePath(folder.Root, path))))
