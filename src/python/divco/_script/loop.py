@@ -82,6 +82,7 @@ class Loop(nn.Module):
     """The name of the attribute that trains one step. A worker trains any module that has this name."""
 
     divco_takes_turns = False
+    """The value of `takes_turns`."""
 
     def __init__(
         self,
