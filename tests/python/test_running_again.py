@@ -325,8 +325,8 @@ class TestOnServer:
         kept = run(data="there/photos", **call, resume=first.id, inexact=True)[0].best
         assert (kept.weights_sha256, kept.changed_at, kept.inexact) == (weights, [2], True)
 
-        # With more images, a tenth would be set aside, including some that the weights have seen.
+        # With more images, a tenth would be set aside. Half of these equal one that the weights have seen.
         for number in range(88):
-            draw(f"there/photos/cats/more-{number}.png", 2 * number + 1)
+            draw(f"there/photos/cats/more-{number}.png", number if number % 2 else 60)
         with pytest.raises(RuntimeError, match="(?s)dataset.validation.*has trained on.*another id"):
             run(data="there/photos", **call, resume=first.id, inexact=True)
