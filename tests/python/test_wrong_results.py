@@ -434,6 +434,7 @@ class TestImportedModules:
             ("nn.functional.relu = torch.tanh", "torch.nn.functional.relu"),
             ("nn.Linear.reset_parameters = lambda self: None", "Linear.reset_parameters"),
             ("import numpy\nnumpy.seterr(over='raise')", "numpy."),
+            ("import numpy\nold = numpy.seterr(over='raise')", "numpy."),
             ("from numpy import seterr as choose\nchoose(over='raise')", "numpy."),
             ("torch.hub.set_dir('/weights')", "torch.hub._hub_dir"),
             ("nn.modules.module.register_module_forward_hook(lambda *_: None)", "_global_forward_hooks"),

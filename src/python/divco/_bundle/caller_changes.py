@@ -9,6 +9,7 @@ import builtins
 import contextlib
 import inspect
 import linecache
+import re
 import sys
 import traceback
 import types
@@ -20,6 +21,7 @@ from divco._bundle.own_modules import parse
 from divco._bundle.sources import is_own
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_SETTER = re.compile(r"(set|enable|disable|use|register)(?!up)")
 _SPACES = (types.ModuleType, type)
 _METHODS = (types.FunctionType, types.MethodDescriptorType, classmethod, staticmethod)
 
@@ -66,7 +68,7 @@ class CallerChanges:
                 case ast.Call(ast.Name("setattr"), [holder, ast.Constant(str(key)), _]):
                     self._add_assignment(_resolve(holder, variables), key, is_in_library)
                 case ast.Call(function, arguments):
-                    self._add_call(function, arguments, variables, is_for_effect=False)
+                    self._add_call(function, arguments, variables, is_for_effect=_is_setter(function, variables))
                 case ast.Global(keys):
                     for key in keys:
                         self._add_assignment(module, key, is_in_library)
@@ -205,6 +207,12 @@ def _resolve(node: ast.AST, variables: _Variables) -> Any:
         case ast.Call(function) if isinstance(kind := _resolve(function, variables), type):
             return kind  # a new object has the methods of its class
     return None
+
+
+def _is_setter(node: ast.AST, variables: _Variables) -> bool:
+    """A setter may return the earlier value, as `numpy.seterr` does, so its caller may keep the result."""
+    called = _resolve(node, variables)
+    return inspect.isroutine(called) and bool(_SETTER.match(getattr(called, "__name__", "")))
 
 
 def _is_object(value: object) -> bool:
