@@ -18,7 +18,14 @@ internal static class ScriptedGrad
     private const string ReasonMark = "\nRuntimeError: ";
 
     private const string Script = """
-        def grad(outputs: List[Tensor], inputs: List[Tensor], slopes: List[Tensor], retain: bool, create: bool, allow_unused: bool):
+        def grad(
+            outputs: List[Tensor],
+            inputs: List[Tensor],
+            slopes: List[Tensor],
+            retain: bool,
+            create: bool,
+            allow_unused: bool,
+        ):
             optional_slopes: List[Optional[Tensor]] = []
             for slope in slopes:
                 optional_slopes.append(slope)
