@@ -28,8 +28,8 @@ public sealed class ForkServer
     private static readonly TimeSpan _exitDeadline = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan _poll = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>The fork servers by their keys. Libraries choose their CPU instructions while they load, so each choice needs its own.</summary>
-    private static readonly Dictionary<string, ForkServer> _known = ReadLent().ToDictionary(server => server._key);
+    private static readonly Lock _knowing = new();
+    private static Dictionary<string, ForkServer>? _known;
 
     private readonly string _key;
     private readonly string _address;
@@ -50,6 +50,9 @@ public sealed class ForkServer
         _clientToken = clientToken;
         _serverToken = serverToken;
     }
+
+    /// <summary>The fork servers by their keys. Libraries choose their CPU instructions while they load, so each choice needs its own.</summary>
+    private static Dictionary<string, ForkServer> Known => _known ??= ReadLent().ToDictionary(server => server._key);
 
     private string Contact => $"{_address} {_clientToken} {_serverToken}";
 
@@ -94,6 +97,16 @@ public sealed class ForkServer
     public static int[] Take(ChildHost host, string trial) =>
         FindKeeper(host)?.Ask("take", host, trial, [], ChildSocket.ReceiveFiles) ?? [];
 
+    /// <summary>Does what the end of this process would, for one that goes on with another folder or other variables.</summary>
+    public static void EndAll()
+    {
+        lock (_knowing)
+        {
+            Known.Values.ToList().ForEach(server => server.Discard());
+            _known = null;
+        }
+    }
+
     /// <summary>Returns a new child. Waits for the imports first.</summary>
     /// <exception cref="ChildException">There is no such Python, it has ended, or <see cref="ChildHost.Kill"/> was cancelled.</exception>
     internal static ForkedProcess Fork(ChildHost host, CancellationToken cancel)
@@ -128,22 +141,22 @@ public sealed class ForkServer
 
     private static ForkServer? FindKeeper(ChildHost host)
     {
-        lock (_known)
+        lock (_knowing)
         {
-            return _known.Values.FirstOrDefault(one => one._mayKeepChild && one._key == CreateKey(host));
+            return Known.Values.FirstOrDefault(one => one._mayKeepChild && one._key == CreateKey(host));
         }
     }
 
     private static ForkServer GetOrStart(ChildHost host)
     {
         var key = CreateKey(host);
-        lock (_known)
+        lock (_knowing)
         {
-            if (!_known.TryGetValue(key, out var server) || server._process is { HasExited: true })
+            if (!Known.TryGetValue(key, out var server) || server._process is { HasExited: true })
             {
                 server = new(key, $"divco-{Guid.NewGuid():n}", CreateToken(), CreateToken());
                 server.Start(host);
-                _known[key] = server;
+                Known[key] = server;
             }
 
             return server;
@@ -284,11 +297,11 @@ public sealed class ForkServer
 
     private void Discard()
     {
-        lock (_known)
+        lock (_knowing)
         {
-            if (_known.GetValueOrDefault(_key) == this)
+            if (Known.GetValueOrDefault(_key) == this)
             {
-                _known.Remove(_key);
+                Known.Remove(_key);
                 _process?.StandardInput.BaseStream.Dispose(); // the kernel then kills it
             }
         }

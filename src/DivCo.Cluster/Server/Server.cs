@@ -58,6 +58,7 @@ internal static class Server
     {
         // Until the host starts, nothing else handles SIGTERM, and the first process of a container would ignore it.
         using var earlyStop = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => Supervisor.Exit(0));
+        using var deadline = new ExitDeadline();
         new ResultsLayout(Path.GetFullPath(options.Settings.Results)).CheckLinks();
         ChildEnvironment.Configure(options.Settings.Python, options.PythonUser);
         using var certificates = options.Tls is { } files ? ServerCertificates.Load(files, TimeProvider.System) : null;
@@ -101,7 +102,7 @@ internal static class Server
         options = options with { Trust = await LoadTrust(options, records, key) };
         progress.Begin(CreatingServices);
         var loading = LoadLibTorch(options, progress);
-        await using var app = Build(options, certificates, key, records, progress);
+        await using var app = Build(options, certificates, key, records, progress, deadline);
         await loading;
         progress.Begin("joining the cluster");
         var restart = app.Services.GetRequiredService<ServerRestart>();
@@ -285,7 +286,8 @@ internal static class Server
         ServerCertificates? certificates,
         ClusterKey key,
         RedisRecords? records,
-        StartProgress progress
+        StartProgress progress,
+        ExitDeadline deadline
     )
     {
         // The server has no settings files. Watching for them would need inotify, whose limit other programs may have used up.
@@ -305,6 +307,7 @@ internal static class Server
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(key);
         builder.Services.AddSingleton(progress);
+        builder.Services.AddSingleton(deadline);
         builder.Services.AddSingleton<ServerRestart>();
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(new CertificatesInUse(certificates, options.Redis, TimeProvider.System));

@@ -17,6 +17,7 @@ internal sealed class DrainOnShutdown(
     LocalDevices devices,
     ServerOptions options,
     ServerRestart restart,
+    ExitDeadline deadline,
     IGrainFactory grains,
     ILogger<DrainOnShutdown> log,
     FolderMembershipTable? members = null
@@ -41,7 +42,7 @@ internal sealed class DrainOnShutdown(
         // A trial that got a device now would lose it at once, and might count that as a crash.
         grains.GetGrain<IDevicePoolGrain>(0).Close(options.Name, devices.All).Ignore();
         await Drain(ServerShutdown.Handover);
-        _ = ExitAfter(ServerShutdown.Leave);
+        deadline.Begin(ServerShutdown.Leave, restart);
 
         // Slurm sends its signal to all servers at once. Those that follow this one need its records to leave the cluster.
         // In a restart, they stay.
@@ -55,15 +56,6 @@ internal sealed class DrainOnShutdown(
         {
             await Task.Delay(TimeSpan.FromMilliseconds(100), CancellationToken.None);
         }
-    }
-
-    private async Task ExitAfter(TimeSpan limit)
-    {
-        await Task.Delay(limit);
-        await Console.Error.WriteLineAsync(
-            $"divco: couldn't leave the cluster within {limit.TotalSeconds} s; ending anyway, the other servers will notice"
-        );
-        Supervisor.Exit(restart.Finish());
     }
 
     private async Task Drain(TimeSpan handover)

@@ -1,0 +1,54 @@
+using System.Net.Sockets;
+using System.Reflection;
+using System.Text.Json;
+using DivCo.Children;
+
+namespace DivCo.TestHost;
+
+/// <summary>Runs divco's <c>Main</c> again and again, so that .NET compiles each method only once.</summary>
+internal static class Host
+{
+    private const int MaxPacketBytes = 1 << 18;
+
+    /// <summary>Runs the pool's calls one after another, until it ends.</summary>
+    public static void Serve()
+    {
+        using var pool = new Socket(new SafeSocketHandle(StandardStreams.TakeInput(), ownsHandle: true));
+        var main = Assembly.GetEntryAssembly()!.EntryPoint!;
+        var packet = new byte[MaxPacketBytes];
+        while (pool.Receive(packet) is > 0 and var length)
+        {
+            var call = JsonSerializer.Deserialize<Call>(packet.AsSpan(0, length), JsonSerializerOptions.Web)!;
+            _ = pool.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
+            int code;
+            using (new StandardStreams(ChildSocket.ReceiveFiles(pool)))
+            {
+                Enter(call);
+                Send(pool, new { process = Environment.ProcessId });
+                code = (int)main.Invoke(null, BindingFlags.DoNotWrapExceptions, null, [call.Arguments], null)!;
+                ForkServer.EndAll();
+            }
+
+            Environment.CurrentDirectory = "/";
+            Send(pool, new { code, leftover = Leftovers.Find() });
+        }
+    }
+
+    private static void Enter(Call call)
+    {
+        Environment.CurrentDirectory = call.Folder;
+        foreach (string name in Environment.GetEnvironmentVariables().Keys)
+        {
+            Environment.SetEnvironmentVariable(name, null);
+        }
+
+        foreach (var (name, value) in call.Variables)
+        {
+            Environment.SetEnvironmentVariable(name, value);
+        }
+    }
+
+    private static void Send(Socket pool, object message) => pool.Send(JsonSerializer.SerializeToUtf8Bytes(message));
+
+    private sealed record Call(string[] Arguments, string Folder, Dictionary<string, string> Variables);
+}
