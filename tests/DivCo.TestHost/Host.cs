@@ -15,6 +15,7 @@ internal static class Host
     {
         using var pool = new Socket(new SafeSocketHandle(StandardStreams.TakeInput(), ownsHandle: true));
         var main = Assembly.GetEntryAssembly()!.EntryPoint!;
+        var leftovers = new Leftovers();
         var packet = new byte[MaxPacketBytes];
         while (pool.Receive(packet) is > 0 and var length)
         {
@@ -30,7 +31,7 @@ internal static class Host
             }
 
             Environment.CurrentDirectory = "/";
-            Send(pool, new { code, leftover = Leftovers.Find() });
+            Send(pool, new { code, leftover = leftovers.Find() });
         }
     }
 
