@@ -245,7 +245,7 @@ def count(folder, sources):
     passed = len(list_tests(records, "passed"))
     failed = len(list_failures(records)) + len(unfinished)
     if not failed and not list_tests(records):
-        print("These names have no test of this speed, or none in this part. For slower ones, add --ci or --release.")
+        print("These names have no test of this speed, or none in this part. For slower ones, add --ci or --all.")
 
     line = f"{passed} passed, {failed} failed, {len(list_tests(records, 'skipped'))} skipped"
     outdated = list_tests([record for record in records if record.get("sources") != sources], "passed")

@@ -21,7 +21,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/fashion-tau/4")]
     [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
     [InlineData("devices")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public Task A_page_also_works_on_a_phone_in_dark_mode(string path) => AssertFaultless(path, 360, ColorScheme.Dark);
 
     [Theory]
@@ -32,7 +32,7 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/nobody-knows")]
     [InlineData("login")]
     [InlineData("no/such/page")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path)
     {
         await A_page_fits_the_screen_is_accessible_and_has_no_errors(path);

@@ -71,7 +71,7 @@ public sealed class GenerateTests : IDisposable
 
     /// <summary>The product of the count and the size of an image once overflowed, and the picture was too wide.</summary>
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(32, 1, 50_000)]
     [InlineData(256, 3, 400)]
     public async Task Many_images_are_written_with_a_picture_and_an_animation(int size, int channels, int count)

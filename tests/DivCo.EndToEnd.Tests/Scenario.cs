@@ -61,6 +61,9 @@ internal sealed class Scenario : IAsyncDisposable
     /// <summary>What the null GPUs of all processes have logged so far.</summary>
     public NullGpuLog GpuLog => NullGpuLog.Read(Environment["NULLGPU_LOG"]);
 
+    /// <summary>Lets no host run the calls that start from now on. It's for tests that look at a process itself, such as at its id or its start.</summary>
+    public void UseOwnProcesses() => Environment[Hosts.OwnProcess] = "1";
+
     /// <summary>Gives null GPUs to all processes that start from now on. Skips the test if this machine can't have them.</summary>
     public void UseNullGpus(int count)
     {
@@ -170,6 +173,7 @@ internal sealed class Scenario : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        await _processes.StopHosted();
         await _processes.KillAllAndWait();
 
         // The test's result isn't known yet. xUnit shows this output only if the test fails.

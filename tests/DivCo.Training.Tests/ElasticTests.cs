@@ -91,7 +91,7 @@ public sealed class ElasticTests
     [Theory]
     [InlineData(4, 1)]
     [InlineData(2, 2)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Random_joins_and_leaves_end_with_the_hash_of_the_undisturbed_run(int data, int negatives) =>
         RunSchedules(_config with { DataShards = data, NegativeShards = negatives }, TestTrials.Modes, count: 50);
 
@@ -99,7 +99,7 @@ public sealed class ElasticTests
     [InlineData("paired", 12)]
     [InlineData("unpaired", 7)]
     [InlineData("cycle", 7)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {
         var (config, data) = _others[task];

@@ -28,7 +28,7 @@ public sealed class ExactnessTests
 
     [Theory]
     [MemberData(nameof(Grids))]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers(
         int data,
         int negatives,
@@ -94,7 +94,7 @@ public sealed class ExactnessTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Garbage_collection_at_every_moment_changes_nothing()
     {
         var config = TestTrials.Config(2, 1) with { Steps = 200, BatchSize = 4, Negatives = 2, CheckpointEvery = 200 };

@@ -123,7 +123,7 @@ public sealed class FieldLimitTests
     }
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [MemberData(nameof(ExpensiveCases))]
     public void The_largest_sizes_work(string name) => The_largest_values_work(name);
 

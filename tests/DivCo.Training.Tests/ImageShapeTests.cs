@@ -34,7 +34,7 @@ public sealed class ImageShapeTests
     }
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData("classes", 28, 28)]
     [InlineData("classes", 1023, 9)]
     [InlineData("classes", 360, 640)]
@@ -49,7 +49,7 @@ public sealed class ImageShapeTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void The_largest_pairs_train_and_their_picture_is_scaled_down()
     {
         var (config, data) = ShapedTrials.Create("pix2pix", 1024);

@@ -118,6 +118,21 @@ def no_program_in_quick_tests(request, preserved_process, monkeypatch):
         monkeypatch.setattr("divco._program.find_program", lambda: pytest.fail(message))
 
 
+@pytest.fixture(autouse=True, scope="class")
+def own_processes_of_class(request):
+    """Applies the marker `own_process` of a class or a file before its servers start."""
+    with pytest.MonkeyPatch.context() as patch:
+        if request.node.get_closest_marker("own_process"):
+            patch.setenv("TEST_OWN_PROCESS", "1")
+        yield
+
+
+@pytest.fixture(autouse=True)
+def own_processes(request, preserved_process, monkeypatch):
+    if request.node.get_closest_marker("own_process"):
+        monkeypatch.setenv("TEST_OWN_PROCESS", "1")
+
+
 @pytest.fixture(autouse=True)
 def folder(request):
     """The working folder, which also gets the cache and the results. It's empty, unless the class shares one."""

@@ -65,7 +65,7 @@ class Reporter:
             _, _, reason = skipped[0]
             test |= {"outcome": "skipped", "text": reason.removeprefix("Skipped: ")}
         output = last.capstdout + last.capstderr if failures else ""
-        speeds = [speed for speed in ("slow", "long", "release") if speed in getattr(last, "keywords", ())]
+        speeds = [speed for speed in ("slow", "long") if speed in getattr(last, "keywords", ())]
         send("result", test_class=name_class(last.nodeid), speeds=speeds, test=test, output=output)
 
 

@@ -267,7 +267,6 @@ class TestLoop(Checkpoints):
         sweep = self.train(steps=2, exact=False)
         self.assert_only_approximates(f"{sweep.id}/0@1", "inexact")
 
-    @pytest.mark.release
     def test_a_replay_with_the_kernels_of_a_child_has_the_bits_of_the_trial_unless_the_code_differs(self):
         sweep = self.train(shards={"data": 1}, steps=6)
         code = f"""
@@ -303,7 +302,6 @@ print(sharded.replay(6).is_exact, sharded.replay(6, using=other).is_exact)
         assert (opened_steps.__file__, "train_step") == (frame.filename, frame.name)
         assert not torch.are_deterministic_algorithms_enabled()
 
-    @pytest.mark.release
     def test_the_steps_before_a_divergence_open(self):
         sweep = self.train(arguments={"diverges_in": 7}, checkpoint={"every": 40}, steps=40, wait=False)
         with pytest.raises(RuntimeError, match="Step 7 left a NaN"):

@@ -82,7 +82,6 @@ class TestKeys:
 
 
 @pytest.mark.long
-@pytest.mark.release
 @pytest.mark.needs("hypothesis")
 def test_any_argument_comes_back_from_the_program():
     import hypothesis

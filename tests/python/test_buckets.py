@@ -99,7 +99,6 @@ class TestBuckets:
         pathlib.Path("pixels").write_bytes(random.Random(0).randbytes(1000))
         return run("alone")
 
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize(("workers", "is_killed"), [(3, False), (1, True)])
     def test_workers_and_kills_change_nothing(self, alone, workers, is_killed):
         if is_killed:

@@ -169,7 +169,6 @@ def read_wandb_records(folder):
 
 @pytest.mark.long
 class TestTheProgram:
-    @pytest.mark.release
     @pytest.mark.needs("wandb")
     def test_two_trials_give_two_runs_with_each_step_once_although_a_worker_is_killed(self):
         import wandb
@@ -191,7 +190,6 @@ class TestTheProgram:
             rates += [json.loads(item.value_json) for item in run.config.update if item.key == "lr"]
         assert sorted(rates) == [0.1, 0.2]
 
-    @pytest.mark.release
     def test_the_same_call_continues_the_reports_and_another_callback_gets_them_all(self):
         def interrupt(report):
             if report.step == 12:

@@ -298,7 +298,6 @@ class TestProgram:
         divco.run(Varying.main, steps=12, batch_size=8, devices="cpu:1")
         assert_mentions("".join(capfd.readouterr()), "axis 1 of tokens", "dynamic=True")
 
-    @pytest.mark.release
     @pytest.mark.skipif(not shutil.which(os.environ.get("CXX", "g++")), reason="needs g++, which .ci/run installs")
     def test_inductor_gives_one_hash_on_one_and_two_workers(self):
         caches = pathlib.Path("caches").absolute()

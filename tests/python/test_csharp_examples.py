@@ -58,7 +58,6 @@ def test_the_service_generates_with_an_exported_generator(folder):
         get("1000")
 
 
-@pytest.mark.release
 @pytest.mark.needs("onnx", "onnxscript", "onnxruntime", "PIL")
 def test_the_service_prepares_inputs_as_the_training_does(folder):
     from PIL import Image, ImageChops

@@ -281,7 +281,6 @@ class TestOnGpu:
 
         assert_resumes(Step.main, "cuda")
 
-    @pytest.mark.release
     def test_a_script_trains_on_its_leased_gpus_and_takes_none_itself(self):
         os.mkdir("log")
         pathlib.Path("script.py").write_text(SCRIPT)

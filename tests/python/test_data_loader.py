@@ -265,7 +265,6 @@ def train_ranks(epochs, lr, batch_size):
 
 @pytest.mark.long
 class TestRuns:
-    @pytest.mark.release
     def test_searched_batch_sizes_train_their_epochs_as_under_torchrun_and_more_epochs_continue_them(self):
         search = {"parameters": {"batch_size": [2, 4]}, "method": "grid", "lr": 0.2, "seed": 0}
         settings = {

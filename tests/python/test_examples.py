@@ -172,7 +172,6 @@ class TestFormulas:
 
 @pytest.mark.long
 class TestCommands:
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize("name", SEARCHES)
     def test_a_search_starts_with_the_defaults_and_then_tries_the_baseline(self, name, folder):
         subprocess.check_call([sys.executable, EXAMPLES / f"{name}.py", "--steps=2", "--trials=2"])
@@ -184,7 +183,6 @@ class TestCommands:
         assert sweep[1].parameters["lambda_contra"] == 0
         assert (folder / f"{name.replace('_', '-')}.png").exists()
 
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize("name", ["stylegan2", "flow_matching"])
     def test_two_shards_train_and_end_with_a_picture(self, name, folder):
         subprocess.check_call([sys.executable, EXAMPLES / f"{name}.py", "--steps=2", "--shards=2"])

@@ -294,7 +294,6 @@ def load_sweep(trial):
 
 @pytest.mark.long
 class TestProgram:
-    @pytest.mark.release
     def test_a_kill_on_the_direct_route_keeps_the_bits_of_gloo(self, server):
         expected, _ = run_with_gloo(2, lambda: steps.train_with_gloo(steps.Shadows))[0]
         os.mkdir("kill")
@@ -321,7 +320,6 @@ class TestProgram:
         assert_equal(dict(plain.named_parameters()), select_weights(loaded.student.state_dict()))
         assert trial.replay(STEPS, shard=1).difference is None
 
-    @pytest.mark.release
     def test_loading_refuses_large_frozen_weights_that_differ_without_fsdp(self, server):
         trial = load_sweep(train(server, steps.LargeFrozen, steps=1))
         with pytest.raises(RuntimeError, match="frozen tensors drawn.weight have other values.*inexact=True"):

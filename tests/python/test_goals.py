@@ -140,7 +140,6 @@ class TestSearches:
         table = pandas.read_parquet(f"results/{sweep.id}/history.parquet").set_index("step")
         assert table["metrics.step"].idxmin() == table["a,b"].idxmin() == 8
 
-    @pytest.mark.release
     @pytest.mark.parametrize(("wrong", "right"), [("eror", "error"), ("loss", "val_loss")])
     def test_a_wrong_goal_fails_the_first_trial_and_a_corrected_one_goes_on(self, wrong, right):
         search = {"parameters": {"shift": [1, 0]}, "method": "grid", "limits": {"max_concurrent": 1}}
@@ -162,7 +161,6 @@ class TestSearches:
         assert (trial.best_step, trial.value) == (8, pytest.approx(0.1))
         assert_mentions(trial.reason, "error", "2 validations", "step 8")
 
-    @pytest.mark.release
     def test_asha_compares_trials_that_validate_at_different_steps(self):
         search = {"parameters": {"every": [7, 11, 13]}, "method": "grid", "limits": {"max_concurrent": 1}}
         sweep = run(**search, steps=2000, early_terminate={"type": "asha", "min_steps": 12})
@@ -171,7 +169,6 @@ class TestSearches:
         assert [sweep[index].state for index in range(3)] == ["succeeded", "stopped", "stopped"]
         assert sweep[2].step >= 108
 
-    @pytest.mark.release
     def test_a_single_training_without_a_goal_counts_with_its_end(self, server):
         trial = run(server=server, devices=None, goal=None).best
         assert (trial.value, trial.best_step) == (trial.metrics["recent_loss"], None)
@@ -185,7 +182,6 @@ class TestSearches:
         with pytest.raises(ValueError, match="no number"):
             divco.run(main_without_loss, steps=2, parameters={"lr": [0.1, 0.2]}, server=server)
 
-    @pytest.mark.release
     def test_the_last_step_stops_competing_when_an_extension_trains_on(self):
         sweep = run(steps=7)
         assert (sweep.best.best_step, sweep.best.value) == (7, pytest.approx(0.2))

@@ -55,7 +55,6 @@ class TestBytesForEachWeight:
             trial.worker.device.stop()
         assert (torch.cuda.max_memory_allocated() - before) / WEIGHTS <= 17
 
-    @pytest.mark.release
     @pytest.mark.parametrize(("gpus", "most"), [(4, 24), (1, 80)])
     def test_four_shards_stay_within_their_budget(self, gpus, most):
         memory_meter.train(range(gpus), memory_meter.Examined, shards=4)
@@ -83,7 +82,6 @@ class TestOutOfMemory:
         """Without peer access, they are on the host."""
         monkeypatch.setenv("NULLGPU_PEERS", "0")
 
-    @pytest.mark.release
     def test_shards_take_more_gpus_or_say_how_many(self, monkeypatch, capfd, folder):
         """A GPU has room for one shard."""
         monkeypatch.setenv("NULLGPU_MIB", "540")
@@ -102,7 +100,6 @@ class TestOutOfMemory:
         assert divco.run(Hungry.main, batch_size=2, **settings).best.state == "succeeded"
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("has_frozen_base", [False, True])
 def test_fsdp_trains_validates_and_resumes_a_model_that_no_gpu_can_hold(has_frozen_base, monkeypatch, capfd, folder):
     mebibytes = 300

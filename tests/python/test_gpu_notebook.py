@@ -30,7 +30,6 @@ def pack_wheel():
 
 
 @pytest.mark.long
-@pytest.mark.release
 @pytest.mark.null_gpu
 def test_the_cells_end_with_a_table_although_a_part_fails():
     notebook = json.loads((REPOSITORY / "tests/gpu.ipynb").read_text())

@@ -49,7 +49,6 @@ def count_a_step(server, folder, wrapper):
 
 
 class TestCheckpoints:
-    @pytest.mark.release
     @pytest.mark.parametrize("shards", [1, 2])
     def test_a_checkpoint_uploads_the_state_once_and_changes_no_bit(self, shards, server, shared_folder):
         def train_validating(name, **settings):
@@ -75,12 +74,10 @@ class TestGpuForEachShard:
         common = {"steps": 3, "batch_size": 8, "seed": 0, "shards": {"data": 2}, "server": server}
         return divco.run(create_loop_on, arguments={"gpu": gpu}, **common, **settings)
 
-    @pytest.mark.release
     def test_the_trials_of_a_search_take_turns_on_both_gpus(self, server):
         sweep = self.train(server, "cuda", parameters={"lr": [0.1, 0.2]}, goal="recent_loss")
         assert [(trial.metrics["gpus"], trial.warning) for trial in (sweep[0], sweep[1])] == [(2, "")] * 2
 
-    @pytest.mark.release
     @pytest.mark.parametrize("gpu", ["cuda:0", "cuda:{rank}"])
     def test_a_numbered_gpu_needs_no_mode_and_gets_the_bits_of_a_shared_one(self, gpu, server):
         own = self.train(server, gpu)[0]
@@ -93,13 +90,11 @@ class TestGpuForEachShard:
 
 
 class TestShards:
-    @pytest.mark.release
     def test_fsdp_sends_no_more_than_the_rings_of_nccl(self, server, shared_folder):
         """Of two GPUs, each sends half of a matrix in both gathers, and in the sum."""
         start, _, end = count_a_step(server, shared_folder, "fsdp")
         assert (end["peer_bytes"] - start["peer_bytes"]) / MATRIX_BYTES == pytest.approx(4 * 3 / 2, rel=0.02)
 
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize("wrapper", [None, "ddp"])
     def test_gradients_leave_during_the_pass_and_avoid_the_host(self, wrapper, server, shared_folder):
         start, in_pass, end = count_a_step(server, shared_folder, wrapper)
@@ -114,12 +109,10 @@ class TestShards:
         sharded = train_directly(server, steps.Normalized)
         torch.testing.assert_close(read_state(sharded)[0], read_state(whole)[0])
 
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize("kind", [steps.Recomputes, steps.Collects, steps.CodebookTwice])
     def test_the_direct_route_changes_no_bit(self, kind, server):
         assert_equal(read_state(train_directly(server, kind)), read_state(train(server, kind, workers=1)))
 
-    @pytest.mark.release
     @pytest.mark.parametrize("kind", [fsdp_steps.Shadows, fsdp_steps.Flat])
     def test_fsdp_has_the_same_bits_on_the_direct_route(self, kind, server):
         assert_equal(read_state(train_directly(server, kind)), read_state(train(server, kind, workers=1)))
@@ -128,7 +121,6 @@ class TestShards:
         direct = train_directly(server, OnLocalRank)
         assert_equal(read_state(direct), read_state(train(server, OnLocalRank, workers=1)))
 
-    @pytest.mark.release
     def test_a_kill_on_the_direct_route_changes_no_bit(self, server, shared_folder):
         mark = shared_folder / "kill"
         expected = read_state(train(server, steps.Killed, workers=1, arguments={"file": str(mark)}))

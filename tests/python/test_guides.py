@@ -123,7 +123,6 @@ class TestTutorials(Guide):
         for archive in source.glob("*.gz"):
             (raw / archive.stem).write_bytes(gzip.decompress(archive.read_bytes()))
 
-    @pytest.mark.release
     def test_images(self):
         random = numpy.random.default_rng(0)
         for split, number in itertools.product(["train", "val", "test"], range(12)):
@@ -136,7 +135,6 @@ class TestTutorials(Guide):
         self.follow("docs/tutorials/images.md")
         self.assert_written("results/streets/trials/0/samples/*.png", "new-streets/*.png", "four-streets.png")
 
-    @pytest.mark.release
     def test_loop_gets_the_same_weights_on_one_device_and_on_two(self, fashion_mnist):
         self.follow("docs/tutorials/loop.md")
         self.assert_written("samples.png")
@@ -146,7 +144,6 @@ class TestTutorials(Guide):
         assert len(sweeps) == 2
         assert sweeps[0].best.weights_sha256 == sweeps[1].best.weights_sha256
 
-    @pytest.mark.release
     def test_search(self, fashion_mnist):
         self.follow("docs/tutorials/search.md")
         self.assert_written("denoiser.pt", "results/*/trials/11")
@@ -154,7 +151,6 @@ class TestTutorials(Guide):
 
 @pytest.mark.long
 class TestFirstHour(Guide):
-    @pytest.mark.release
     def test_pairs_that_are_larger_than_the_model_are_translated_as_well_as_in_the_training(self):
         write_discs(self.folder / "pairs/train", range(64), size=256)
         write_discs(self.folder / "pairs/val", range(64, 76), size=256)

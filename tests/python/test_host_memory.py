@@ -127,7 +127,6 @@ class TestOnGpu:
             trial.worker.device.stop()
         assert alone["down"] - lent["down"] > 6 * MATRIX_BYTES  # the state has eight, and their checksums need room
 
-    @pytest.mark.release
     @pytest.mark.parametrize(("workers", "ends"), [(4, [2, 3]), (8, [2])])
     def test_a_trial_and_its_resume_need_at_most_32_bytes_for_each_weight(self, workers, ends):
         fixed = memory_meter.find_peak(memory_meter.train(range(workers), width=8, steps=2))

@@ -431,7 +431,6 @@ class TestCompleteness:
         assert set(texts) == {case.field for case in CASES.values()} | OTHER_FIELDS.keys()
 
 
-@pytest.mark.release
 class TestRun(StartingPoints):
     cases = ("image", "image_of_a_domain", "step")
 
@@ -441,7 +440,6 @@ class TestRun(StartingPoints):
         return _program.call("run", project.source, *changes, *options)["id"]
 
 
-@pytest.mark.variants("release")
 class TestSubmit(StartingPoints):
     turn = 1
     server_fixture = "server"
@@ -454,13 +452,11 @@ class TestSubmit(StartingPoints):
         return _program.call("watch", id, "--server", self.server)["id"]
 
 
-@pytest.mark.release
 class TestSubmitAndSend(TestSubmit):
     turn = 2
     server_fixture = "remote_server"
 
 
-@pytest.mark.release
 class TestPython(Inputs):
     turn = 3
     cases = ("class_of_an_image", "metric", "test_image")

@@ -156,7 +156,6 @@ class TestKinds:
         assert_as_in_pytorch(create_kind(*KINDS[kind]))
 
     @pytest.mark.long
-    @pytest.mark.variants("release")
     def test_each_shard_keeps_its_own(self, kind):
         separate = "kept_0" if kind in ("parameter", "module") else ()  # shards must agree on any other weights
         assert_shards_continue(type("Separate", (create_kind(*KINDS[kind]),), {"separate": separate}))

@@ -157,7 +157,6 @@ def read_statuses(sweep):
 
 @pytest.mark.long
 @pytest.mark.needs("diffusers")
-@pytest.mark.release
 class TestProgram:
     """Each fixture has a trial for each case that the selected tests have."""
 

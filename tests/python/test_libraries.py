@@ -15,7 +15,6 @@ KINDS = [library_steps.Classifier, library_steps.Diffusion, library_steps.Lora]
 STEPS = 3
 
 
-@pytest.mark.variants("release")
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_program_gives_the_weights_of_a_plain_loop(kind, server):
     trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]

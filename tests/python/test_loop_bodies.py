@@ -304,7 +304,6 @@ class TestNotFinite:
 class TestProgram:
     SETTINGS = {"seed": 0, "batch_size": 4, "progress": False}
 
-    @pytest.mark.release
     def test_a_kill_and_an_error_in_mid_step_leave_the_bits_of_a_plain_loop(self, server):
         orders = [pathlib.Path("kill"), pathlib.Path("raise")]
         for order in orders:

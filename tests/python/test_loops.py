@@ -66,11 +66,9 @@ class TestWeights:
     def test_plain_pytorch(self):
         self.compare("with_ddp.py")
 
-    @pytest.mark.release
     def test_lightning(self):
         self.compare("with_lightning.py")
 
-    @pytest.mark.release
     def test_accelerate(self):
         self.compare("with_accelerate.py")
 

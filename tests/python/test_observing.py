@@ -356,7 +356,6 @@ class Editing:
 
 @pytest.mark.long
 class TestTheProgram(Editing):
-    @pytest.mark.release
     def test_trials_and_a_moved_project_get_the_config_of_the_start(self, project, monkeypatch):
         construct = "G.bias.data += json.load(open('c.json'))"
         edited = "os.system('printf broken > c.json')"
@@ -372,7 +371,6 @@ class TestTheProgram(Editing):
         call("replay", f"{sweep.id}/0", "2", "--results=results", "--trust-code")
         call("export", sweep.id, "--results=results")
 
-    @pytest.mark.release
     def test_a_config_of_a_later_trial_is_a_difference(self, project, monkeypatch, capsys):
         def run():
             settings = {"method": "grid", "parameters": {"arguments.size": ["a", "b"]}, "goal": "recent_loss"}
@@ -384,7 +382,6 @@ class TestTheProgram(Editing):
         assert second.id != first.id
         assert "b.json" in capsys.readouterr().err
 
-    @pytest.mark.release
     def test_so_are_its_declared_data(self, project, monkeypatch, capsys):
         def run():
             parts = {"data": "divco.Data(Rows(), files=f'configs/{size}.json')"}

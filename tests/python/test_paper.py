@@ -227,7 +227,6 @@ def test_an_evaluation_is_only_kept_for_equal_inputs(folder, monkeypatch, change
 
 
 @pytest.mark.long
-@pytest.mark.release
 @pytest.mark.needs("PIL")
 def test_a_shrunk_run_continues_after_an_interruption_and_prints_its_evaluations(folder):
     from PIL import Image

@@ -113,7 +113,6 @@ class TestOtherTools:
 
 
 @pytest.mark.long
-@pytest.mark.variants("release")
 @pytest.mark.parametrize("task", ["paired", "unpaired"])
 def test_a_built_in_task_on_patches_validates_on_crops_and_translates_whole_images(task):
     patches = {"dataset": {"crop": "random"}, "model": {"image_size": 32, "width": 4}}

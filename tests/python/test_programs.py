@@ -23,7 +23,7 @@ def warmed_up(preserved_process, no_generators_of_libraries):
 
 
 def mark(seed):
-    firsts = [(1, pytest.mark.slow), (16, pytest.mark.long), (24, pytest.mark.release)]
+    firsts = [(1, pytest.mark.slow), (16, pytest.mark.long)]
     return pytest.param(seed, marks=[speed for first, speed in firsts if seed >= first])
 
 

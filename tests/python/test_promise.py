@@ -29,7 +29,6 @@ def read_output(results):
 
 @pytest.mark.long
 class TestProofs:
-    @pytest.mark.release
     def test_a_trial_continues_only_with_the_code_that_it_had(self):
         run("whole")
         pathlib.Path("raise").touch()

@@ -77,13 +77,11 @@ class TestBuiltInTask:
         for words in ("cudaMallocAsync", "without pinned memory", "not supported"):
             assert words in messages
 
-    @pytest.mark.release
     def test_it_goes_through_the_host_if_peer_copies_crash(self, usual_hash):
         found, messages = train(self.way, 2, **quirks.install(quirks.CRASHING_PEER_COPIES))
         assert found == usual_hash
         assert_mentions(messages, "through the host", "resources.route: grpc")
 
-    @pytest.mark.release
     def test_an_exclusive_mig_instance_names_a_lack_of_memory(self):
         machine = quirks.install(quirks.MIG, quirks.EXCLUSIVE)
         trial = "{dataset: {name: modes}, model: {width: 64, image_size: 128}, batch_size: 512, steps: 1}"

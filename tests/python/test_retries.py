@@ -96,7 +96,6 @@ class TestProgram:
         assert len(trials) == 1 + len(faults)
         return trials
 
-    @pytest.mark.release
     @pytest.mark.parametrize("workers", [1, 2])
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
         faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]

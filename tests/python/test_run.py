@@ -213,7 +213,6 @@ class TestErrors:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestTasks:
-    @pytest.mark.release
     def test_a_loop_on_classes_and_all_that_a_sweep_can_do(self):
         def run():
             return divco.run(
@@ -301,7 +300,6 @@ class TestInterruptions:
             caller.communicate()
         return caller.returncode
 
-    @pytest.mark.release
     def test_the_same_call_continues_with_the_same_weights(self):
         assert self.interrupt(signal.SIGINT) == -signal.SIGINT
         [folder] = pathlib.Path("results").glob("train-classes-*")
@@ -330,7 +328,6 @@ class TestInterruptions:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestCluster:
-    @pytest.mark.release
     def test_code_is_sent_and_results_come_back(self, remote_server):
         def run(**options):
             return divco.run(

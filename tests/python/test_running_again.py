@@ -82,7 +82,6 @@ def run(**settings):
 
 
 class TestHere:
-    @pytest.mark.release
     def test_pairs_with_metrics_of_an_earlier_version_only_go_on_after_they_are_measured_again(self):
         spec = {"task": "paired", "dataset": {"name": "fills"}}
         call = {**BUILT_IN, "spec": spec, "diversity_loss": "none", "steps": 2}
@@ -98,7 +97,6 @@ class TestHere:
         assert_mentions(shown, "metrics", f"{first.id}-before-1")
         assert (kept.best.value, kept.best.changed_at) == (value, [2])
 
-    @pytest.mark.release
     def test_a_changed_validate_leaves_old_metrics_as_they_are_and_resume_false_trains_anew(self):
         write_step()
         first, _ = run(steps=10)
@@ -120,7 +118,6 @@ class TestHere:
         anew = run(steps=10, resume=False)[0].best
         assert (anew.changed_at, anew.value) == ([], pytest.approx(2 * old.value))
 
-    @pytest.mark.release
     def test_a_requeued_job_finishes_its_stored_code_and_a_new_job_trains_the_edit(self, monkeypatch):
         write_step()
         monkeypatch.setenv("SLURM_JOB_ID", "1")
@@ -153,7 +150,6 @@ class TestHere:
         [notice] = [line for line in shown.splitlines() if "resume" in line]
         assert_mentions(notice, f"anew as {edited.id}", "model.py", f"divco resume {old}.", f'resume="{old}"')
 
-    @pytest.mark.release
     def test_a_finished_result_only_returns_on_request(self):
         """Nothing observes a file that only `validate` opens."""
         write_step(("1 * (", "float(open('factor.txt').read()) * ("))
@@ -165,7 +161,6 @@ class TestHere:
         assert_mentions(shown, second.id, f'resume="{first.id}"')
         assert run(resume=first.id)[0].id == first.id
 
-    @pytest.mark.release
     @pytest.mark.parametrize("instructions", ["", "avx2"])
     def test_a_dated_folder_is_no_difference_on_any_cpu(self, folder, monkeypatch, instructions):
         write_step()
@@ -175,7 +170,6 @@ class TestHere:
         second, _ = run(arguments={"config": {"roots": [None], "output": str(folder / "11-30")}}, resume=True)
         assert second.id == first.id
 
-    @pytest.mark.release
     def test_data_are_read_from_their_new_place(self, folder):
         write_step()
         pathlib.Path("job1").mkdir()
@@ -192,7 +186,6 @@ class TestHere:
 
 
 class TestOnServer:
-    @pytest.mark.release
     def test_each_fold_has_its_own_weights_and_a_restarted_loop_repeats_no_work(self, server):
         def train(fold):
             others = [row for row in range(16) if row % 4 != fold]  # whole batches, so that each row is trained on
@@ -212,7 +205,6 @@ class TestOnServer:
         assert second.best.weights_sha256 != first.best.weights_sha256
         assert second.best.changed_at == []
 
-    @pytest.mark.release
     def test_an_id_has_the_newest_state_and_the_earlier_one_stands_alone(self, server):
         call = {"server": server, "name": "faces", "id": "faces", "resume": True}
         write_step()
@@ -237,7 +229,6 @@ class TestOnServer:
         write_step()
         assert run(**call | {"id": None})[0].id not in ("faces", snapshot.name)
 
-    @pytest.mark.release
     def test_a_search_goes_on_after_a_fix_and_with_more_steps(self, server):
         search = {"server": server, "name": "fixed", "parameters": {"lr": [0.1, 0.01]}, "method": "grid"}
         search["limits"] = {"max_concurrent": 1, "max_failed": 0}

@@ -526,7 +526,6 @@ def main(args):
 
 
 @pytest.mark.long
-@pytest.mark.release
 def test_a_killed_sweep_over_a_namespace_equals_ddp():
     search = {"parameters": {"lr": [0.05], "n": [2, 3]}, "method": "grid", "limits": {"max_trials": 1}}
     settings = {"epochs": 2, "shards": {"data": 2}, "seed": 0, "checkpoint": {"every": 2}, "devices": "cpu:1"}

@@ -55,7 +55,6 @@ class TestShards:
         assert not os.path.exists("kill")
 
     @pytest.mark.long
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize("kind", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
     def test_the_direct_route_changes_no_bit(self, kind, server):
         assert_equal(read_state(train(server, kind, route="direct")), read_state(train(server, kind, workers=1)))
@@ -70,7 +69,6 @@ class TestShards:
         train(server, steps.Large, steps=1)
 
     @pytest.mark.long
-    @pytest.mark.release
     def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
         expected, _ = read_state(train(server, steps.ForTorchrun, steps=5), step=5)
         trial = divco.Sweep(pathlib.Path("results", train(server, steps.ForTorchrun).id).parent)[0]
@@ -79,7 +77,6 @@ class TestShards:
         assert not torch.distributed.is_initialized()
 
     @pytest.mark.long
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize(
         ("mistake", "message"),
         [

@@ -117,7 +117,6 @@ def test_a_sweep_trains_in_its_own_python_and_names_the_libraries_that_differ(ca
             divco.run(**call | {"steps": 12}, resume=sweep.id)
 
 
-@pytest.mark.variants("release")
 @pytest.mark.parametrize("shards", [1, 2])
 def test_a_trial_whose_library_has_changed_continues_as_inexact_although_its_proof_holds(shards):
     with serve() as call:
@@ -135,7 +134,6 @@ def test_only_the_trial_that_fills_its_scratch_folder_fails():
     assert_mentions(fill_beside_another_trial("disk", workers=2), "scratch folder", "10 MB")
 
 
-@pytest.mark.release
 def test_only_the_trial_that_fills_the_memory_fails(small_memory):
     assert_mentions(fill_beside_another_trial("memory", workers=1), "main memory", "3.0 GB")
     assert "oom_kill 0" in (small_memory / "memory.oom_control").read_text()

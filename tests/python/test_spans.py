@@ -278,7 +278,6 @@ def create_braked_loop(folder):
 
 @pytest.mark.long
 class TestWithServer:
-    @pytest.mark.variants("release")
     @pytest.mark.parametrize(("shards", "workers"), [(1, 1), (2, 1), (2, 2)])
     def test_a_stop_ends_a_span_in_the_same_step_of_all_shards_and_loses_none(self, shards, workers, server):
         def start(name):

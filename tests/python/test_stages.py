@@ -55,7 +55,6 @@ class TestGuide:
         assert again == sweeps
         assert "from the beginning" not in output
 
-    @pytest.mark.release
     def test_the_weights_travel_to_a_cluster_without_a_file(self, remote_server):
         definitions = read_code("Fine-tuning: your own code").partition("\nbase = ")[0]
         stages = read_code("Two stages on a cluster").replace("https://host:7400", remote_server)

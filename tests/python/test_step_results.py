@@ -162,7 +162,6 @@ class TestFirstLoop:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestCommands:
-    @pytest.mark.variants("release")
     def test_the_export_has_each_network_and_the_table_the_goal(self):
         sweep = run(Restoring)
         names = {file.name for file in sweep.best.export("exported")}
@@ -208,7 +207,6 @@ class TestCommands:
         with pytest.raises(RuntimeError, match="weight.*gain"):
             divco.load_export("exported", G=nn.Linear(1, 1))
 
-    @pytest.mark.release
     def test_verify(self):
         trial = SMALL | {"module": f"{os.path.abspath(__file__)}:draw", "shards": {"data": 2}}
         trial["checkpoint"] = {"every": 2}
@@ -227,7 +225,6 @@ class TestSearches:
         assert (best.state, best.step, best.value) == ("succeeded", 250, best.metrics["recent_loss"])
         assert not _program.call("get", best.id).get("collapse")
 
-    @pytest.mark.release
     def test_early_stopping(self):
         search = {"method": "grid", "parameters": {"arguments.shift": [0, 0.01, 0.02, 0.03, 30]}}
         sweep = run(

@@ -476,7 +476,6 @@ class TestLibraries:
 @pytest.mark.long
 @pytest.mark.needs("pandas")
 class TestRuns:
-    @pytest.mark.release
     def test_a_stream_survives_a_kill_and_its_bad_example_is_found(self):
         os.mkdir("marker")
         bad = f"point {random.Random(1).sample(range(16), 16)[1::2][6]}"

@@ -117,7 +117,6 @@ def counting(folder):
 
 
 @pytest.mark.long
-@pytest.mark.release
 @pytest.mark.usefixtures("counting")
 def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
     with workspace.serve("--devices=cpu:1") as server:
@@ -139,7 +138,6 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
 
 
 @pytest.mark.long
-@pytest.mark.release
 @pytest.mark.usefixtures("counting")
 def test_the_state_of_a_stranger_is_only_decoded_with_trust(monkeypatch):
     """The user trusts the same code and arguments, but hasn't trained this sweep."""

@@ -468,7 +468,6 @@ class TestFirstTrial:
 
 @pytest.mark.long
 class TestProgram:
-    @pytest.mark.release
     def test_more_steps_give_the_weights_of_one_run_although_each_end_validates(self, server):
         for steps in (12, 15, 24):
             trial = run(server=server, name="longer", steps=steps, resume=True)
@@ -546,7 +545,6 @@ class TestGoals:
             "step-000004"
         ]
 
-    @pytest.mark.release
     def test_a_result_that_ignores_the_seed_shows_no_lead(self):
         search = {"method": "grid", "parameters": {"arguments.shift": [0, 30]}, "goal": self.GOAL}
         sweep = divco.run(overshoot, steps=1, devices="cpu:1", progress=False, **search)
@@ -557,7 +555,6 @@ class TestGoals:
         assert list(repeats["mean"]) == [26] * 4 + [56] * 4
         assert "ignore its seed" in sweep.verdict
 
-    @pytest.mark.release
     def test_without_a_validation_the_last_tenth_ranks_a_trial_however_it_has_trained(self):
         settings = {"shards": {"data": 2}, "report_every": 1, "devices": "cpu:2", "progress": False, "resume": True}
         divco.run(train_without_validation, steps=47, **settings)

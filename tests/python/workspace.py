@@ -107,13 +107,21 @@ def measure_output():
     return os.fstat(1).st_size + os.fstat(2).st_size
 
 
+def find_host(process):
+    """Returns the id of the process that runs a process's call: a host of tests/hosts/run, or else the same one."""
+    with contextlib.suppress(KeyError, OSError):
+        return int(os.readlink(f"{os.environ['TEST_HOSTS']}/{process}"))
+    return process
+
+
 def wait_for_exit(process):
     """Waits until a process has ended. A command may work in silence, so each processor second counts as progress."""
 
     def measure_progress():
-        fields = pathlib.Path(f"/proc/{process.pid}/stat").read_bytes().rpartition(b")")[2].split()
-        own_and_childrens_ticks = sum(map(int, fields[11:15]))
-        return measure_output(), own_and_childrens_ticks // os.sysconf("SC_CLK_TCK")
+        with contextlib.suppress(OSError):  # A host may end at any moment.
+            fields = pathlib.Path(f"/proc/{find_host(process.pid)}/stat").read_bytes().rpartition(b")")[2].split()
+            own_and_childrens_ticks = sum(map(int, fields[11:15]))
+            return measure_output(), own_and_childrens_ticks // os.sysconf("SC_CLK_TCK")
 
     if process.poll() is None:
         wait_until(f"{process.args[0]} has ended", lambda: process.poll() is not None, measure_progress)

@@ -9,7 +9,7 @@ namespace DivCo.Cluster.Tests.Devices;
 public sealed class SchedulerLoadTests(ITestOutputHelper output)
 {
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]

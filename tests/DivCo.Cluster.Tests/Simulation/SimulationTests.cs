@@ -31,7 +31,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_thousand_schedules_keep_the_invariants() => Assert.Null(Search(Mistake.None, 0, 1_000));
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Nine_thousand_more_keep_the_invariants() => Assert.Null(Search(Mistake.None, 1_000, Piece - 1_000));
 
     /// <summary>One more invariant: while a device is healthy, every trial ends, and none computes on a device that has failed its test.</summary>
@@ -40,7 +40,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Null(Search(Mistake.None, 0, 300, disturbsDevices: true));
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Ten_thousand_more_with_faulty_devices_keep_the_invariants() =>
         Assert.Null(Search(Mistake.None, 300, Piece, disturbsDevices: true));
 
@@ -56,7 +56,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Null(Search(Mistake.None, 0, 100, growsTrials: true));
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void A_thousand_more_with_growing_trials_keep_the_invariants() =>
         Assert.Null(Search(Mistake.None, 100, 1_000, growsTrials: true));
 

@@ -69,7 +69,7 @@ public sealed class RedisSiloTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_second_silo_of_the_same_name_is_refused_and_one_that_was_killed_may_come_back()
     {
         using var redis = await RedisProcess.Start();

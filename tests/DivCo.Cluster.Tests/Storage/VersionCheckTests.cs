@@ -31,7 +31,7 @@ public sealed class VersionCheckTests
         MustRefuse(storage: null);
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_silo_of_another_version_is_refused_with_Redis_too()
     {
         using var redis = await RedisProcess.Start();

@@ -54,7 +54,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
         );
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Every_state_with_two_activations_at_once_keeps_the_invariants() =>
         Search(_small with { Crashes = 0, Activations = 1 });
 
@@ -65,7 +65,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
     [Theory]
     [InlineData(2, 5, 2_600, 150, 130_000)]
     [InlineData(3, 6, 2_000, 200, 140_000)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void More_random_walks_find_no_way_around_the_invariants(
         int members,
         int epochs,
@@ -98,7 +98,7 @@ public sealed class QuorumSearchTests(ITestOutputHelper output)
     [InlineData(Mutation.SurvivorsBeatCheckpoints)]
     [InlineData(Mutation.BreaksItsPromise)]
     [InlineData(Mutation.ComparesCountsOnly)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void A_simpler_protocol_has_a_counter_example(Enum mutation)
     {
         var model = new QuorumModel(

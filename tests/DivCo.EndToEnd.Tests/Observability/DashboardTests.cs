@@ -28,7 +28,7 @@ public sealed partial class DashboardTests
     ];
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Every_query_has_data_with_each_variable_set_and_unset_after_a_preemption_and_a_kill()
     {
         SkipWhere(Prometheus.FindSkipReason() ?? Redis.FindSkipReason());

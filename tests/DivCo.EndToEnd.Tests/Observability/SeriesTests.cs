@@ -3,7 +3,7 @@ namespace DivCo.EndToEnd.Tests.Observability;
 public sealed class SeriesTests
 {
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_server_exports_no_more_series_after_1000_trials_than_after_ten()
     {
         await using var scenario = new Scenario();

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 
@@ -13,6 +14,8 @@ namespace DivCo.EndToEnd.Tests.Processes;
 internal sealed class MarkedProcesses(string scenarioFolder)
 {
     private const string Variable = "DIVCO_SCENARIO";
+
+    private static readonly TimeSpan _grace = TimeSpan.FromSeconds(15);
 
     /// <summary>tests/processor_time.py reads the name of the class.</summary>
     private readonly string _value = $"{TestContext.Current.TestClass?.TestClassName} {Guid.NewGuid():N}";
@@ -38,6 +41,23 @@ internal sealed class MarkedProcesses(string scenarioFolder)
 
     /// <summary>Returns the environment with which a process started, as lines such as <c>HOME=/root</c>.</summary>
     public static IReadOnlyList<string> VariablesOf(int id) => Read(id, "environ");
+
+    /// <summary>Asks the calls that hosts run to end, and gives them a while. A kill would cost their hosts.</summary>
+    public async Task StopHosted()
+    {
+        var hosted = Running("divco").Where(id => Hosts.Find(id) is not null).ToList();
+        foreach (var id in hosted)
+        {
+            Signals.Send(id, Signal.Continue);
+            Signals.Send(id, Signal.Terminate);
+        }
+
+        var started = Stopwatch.GetTimestamp();
+        while (hosted.Exists(id => Hosts.Find(id) is not null) && Stopwatch.GetElapsedTime(started) < _grace)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(50));
+        }
+    }
 
     public void KillAll()
     {

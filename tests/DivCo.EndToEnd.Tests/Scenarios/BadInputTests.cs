@@ -126,7 +126,7 @@ public sealed class BadInputTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Run_refuses_more_devices_than_it_has_but_submit_queues_with_the_reason()
     {
         await using var scenario = new Scenario();

@@ -6,7 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class BadMachineTests
 {
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_blocked_port_stalls_the_trial_by_name_until_a_cordon_moves_it()
     {
         Assert.SkipWhen(Network.FindSkipReason() is not null, $"{Network.FindSkipReason()}");

@@ -13,7 +13,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     /// <summary>The first server has GPUs 0 to 3. The second has the others, of which the last is full from the start.</summary>
     [Fact]
-    [Trait("speed", "release")]
     public async Task Sixteen_trials_end_a_bad_night_with_the_hashes_of_a_quiet_one()
     {
         await using var scenario = CreateScenario(gpus: 8);
@@ -62,7 +61,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     /// <summary>Only children use the GPUs, so a fault costs no server. The stopped server does, and its children must not outlive it.</summary>
     [Fact]
-    [Trait("speed", "release")]
     public async Task Trials_with_a_step_in_Python_end_a_bad_night_with_the_hashes_of_a_quiet_one()
     {
         await using var scenario = CreateScenario(gpus: 6);
@@ -103,7 +101,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_server_starts_with_the_GPUs_that_work_and_takes_the_others_when_they_recover()
     {
         await using var scenario = CreateScenario(gpus: 4);
@@ -126,7 +123,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [Theory]
     [InlineData("broken", 1)]
     [InlineData("hung", 2)]
-    [Trait("speed", "release")]
     public async Task A_run_chooses_free_GPUs_and_replaces_one_that_fails(string fault, int workers)
     {
         await using var scenario = CreateScenario(gpus: 4);
@@ -177,7 +173,6 @@ public sealed class BadNightTests(ITestOutputHelper output)
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    [Trait("speed", "release")]
     public async Task Ctrl_C_ends_a_run_whose_GPU_hangs_in_a_step(bool hasStep)
     {
         await using var scenario = CreateScenario(gpus: 1);

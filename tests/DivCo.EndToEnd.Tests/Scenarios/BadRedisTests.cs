@@ -11,7 +11,7 @@ public sealed class BadRedisTests
     private static readonly string _short = Specs.Tiny(workers: 1);
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData("silent")]
     [InlineData("read-only")]
     public async Task Servers_and_trainings_outlive_it_and_commands_name_Redis(string fault)
@@ -58,7 +58,7 @@ public sealed class BadRedisTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task After_older_records_all_servers_restart_and_each_sweep_does_what_its_status_says()
     {
         Redis.SkipIfMissing();

@@ -6,7 +6,7 @@ public sealed class BenchTests
     [Theory]
     [InlineData("grpc")]
     [InlineData("local")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Measured_all_reduces_are_checked_and_leave_no_server(string link)
     {
         await using var scenario = new Scenario();
@@ -40,7 +40,7 @@ public sealed class BenchTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task The_measured_step_trains_the_same_weights_as_the_bare_loop()
     {
         await using var scenario = new Scenario();
@@ -52,7 +52,7 @@ public sealed class BenchTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Ended_trials_leave_no_open_files()
     {
         await using var scenario = new Scenario();

@@ -65,7 +65,7 @@ public sealed class BoardTests
 
     /// <summary>The port stands for a load balancer, which leads to the second gateway once the first one is gone.</summary>
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_browser_logs_in_over_https_through_two_gateways_that_share_a_redis()
     {
         Redis.SkipIfMissing();
@@ -100,7 +100,7 @@ public sealed class BoardTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Run_and_board_take_a_port_and_host_names()
     {
         await using var scenario = new Scenario();

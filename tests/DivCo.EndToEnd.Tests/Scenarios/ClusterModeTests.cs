@@ -7,7 +7,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class ClusterModeTests
 {
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_sweep_survives_the_restart_of_every_part_and_has_the_weights_of_an_undisturbed_run()
     {
         Redis.SkipIfMissing();

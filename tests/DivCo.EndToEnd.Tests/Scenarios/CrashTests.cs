@@ -7,7 +7,6 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class CrashTests
 {
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_trial_that_keeps_crashing_its_server_fails_and_its_neighbour_goes_on()
     {
         const string AtStep6 = "device=only/,update=11,phase=after_commit";

@@ -33,7 +33,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_proof_that_always_fails_leads_to_gRPC()
     {
         await Serve("only", devices: 3, node: null, "--stall-minutes", "0.75");
@@ -48,7 +48,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_child_that_is_killed_in_an_exchange_keeps_the_route_and_a_frozen_one_leads_to_gRPC()
     {
         await Serve("only", devices: 2, node: null, "--stall-minutes", "0.75");
@@ -60,7 +60,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData("kill_server")]
     [InlineData("freeze_server")]
     public async Task After_a_server_is_lost_in_an_exchange_the_others_prove_a_new_group(string fault)
@@ -75,7 +75,7 @@ public sealed class DirectRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Between_machines_every_server_must_allow_the_route()
     {
         var blocker = Network.FindSkipReason();

@@ -18,7 +18,7 @@ public sealed class ElasticTests
     private static readonly TimeSpan _longerThanALease = TimeSpan.FromSeconds(12);
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Kills_before_sending_amid_the_exchange_and_after_the_commit_change_no_bit()
     {
         await using var scenario = new Scenario();
@@ -52,7 +52,7 @@ public sealed class ElasticTests
     [Theory]
     [InlineData("paired", "edges-to-fashion", 24, 9, 19)]
     [InlineData("unpaired", "sneakers-to-boots", 16, 27, 74)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Kills_in_the_middle_of_a_step_of_another_task_and_of_all_its_holders_change_no_bit(
         string task,
         string dataset,
@@ -107,7 +107,7 @@ public sealed class ElasticTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_partition_between_network_namespaces_and_a_slow_link_change_no_bit()
     {
         Assert.SkipWhen(Network.FindSkipReason() is not null, Network.FindSkipReason() ?? "");
@@ -135,7 +135,7 @@ public sealed class ElasticTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_server_that_is_asked_to_end_hands_its_shards_on_first()
     {
         await using var scenario = new Scenario();

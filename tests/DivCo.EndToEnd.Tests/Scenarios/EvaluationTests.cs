@@ -37,7 +37,7 @@ public sealed class EvaluationTests(SharedServers shared) : IClassFixture<Shared
     [InlineData("class_conditional", "fashion-mnist")]
     [InlineData("paired", "edges-to-fashion")]
     [InlineData("unpaired", "sneakers-to-boots")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task The_default_metric_is_that_of_evaluate_on_the_test_images_for_any_number_of_workers(
         string task,
         string dataset

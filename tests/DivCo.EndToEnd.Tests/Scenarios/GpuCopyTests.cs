@@ -5,7 +5,6 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class GpuCopyTests(ITestOutputHelper output)
 {
     [Fact]
-    [Trait("speed", "release")]
     public async Task Wrong_copies_give_a_warning_and_the_usual_hash()
     {
         await using var scenario = CreateScenario();

@@ -29,7 +29,7 @@ public sealed class GpuFaultTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Verify_opens_only_the_chosen_GPUs()
     {
         await using var scenario = CreateScenario();
@@ -39,7 +39,7 @@ public sealed class GpuFaultTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_trial_that_keeps_losing_its_GPU_fails_with_the_error_of_CUDA()
     {
         await using var scenario = CreateScenario();
@@ -58,7 +58,7 @@ public sealed class GpuFaultTests
 
     /// <summary>After an illegal memory access, every later GPU call in the process would fail. So the server exits and is restarted.</summary>
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_GPU_that_its_process_has_lost_ends_the_process_and_not_the_trial()
     {
         await using var scenario = CreateScenario();
@@ -75,7 +75,7 @@ public sealed class GpuFaultTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_run_that_has_chosen_its_GPU_takes_an_idle_one_after_an_error()
     {
         await using var scenario = CreateScenario();

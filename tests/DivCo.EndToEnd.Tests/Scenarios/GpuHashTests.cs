@@ -27,7 +27,7 @@ public sealed class GpuHashTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task One_two_three_and_eight_GPUs_give_one_hash_in_one_and_in_two_processes()
     {
         await using var scenario = new Scenario();
@@ -57,7 +57,7 @@ public sealed class GpuHashTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_kill_during_a_large_exchange_with_TLS_keeps_the_hash()
     {
         await using var scenario = new Scenario();

@@ -11,7 +11,6 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
 
     /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 244 MiB, cuDNN switches engines first.</summary>
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_trial_has_one_hash_for_any_memory_and_after_any_earlier_trial()
     {
         await using var scenario = CreateScenario();
@@ -56,7 +55,6 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_trial_that_never_fits_fails_with_advice_and_its_neighbour_loses_nothing()
     {
         await using var scenario = CreateScenario();
@@ -104,7 +102,6 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
-    [Trait("speed", "release")]
     public async Task A_job_continues_after_an_oom_in_any_of_its_tasks(int shortTask)
     {
         await using var scenario = CreateScenario();

@@ -17,7 +17,6 @@ public sealed class GpuRouteTests : IAsyncDisposable
     public ValueTask DisposeAsync() => _scenario.DisposeAsync();
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_loop_has_one_hash_and_goes_direct_once_each_shard_has_a_GPU()
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 8);
@@ -33,7 +32,6 @@ public sealed class GpuRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_kill_in_an_exchange_and_a_connection_that_hangs_keep_the_hash()
     {
         SmallStep.InstallOnGpus(_scenario, gpus: 3);
@@ -70,7 +68,6 @@ public sealed class GpuRouteTests : IAsyncDisposable
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_trial_that_grows_to_a_second_machine_takes_an_allowed_route()
     {
         var blocker = Network.FindSkipReason();

@@ -1,7 +1,7 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Runs a row of each part of tests/gpu on null GPUs, so that nobody spends the time of a real GPU on a fault of the script.</summary>
-[Trait("speed", "release")]
+[Trait("speed", "long")]
 public sealed class GpuScriptTests
 {
     [Theory]

@@ -27,7 +27,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     }
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task One_hash_after_growing_making_room_and_a_kill(bool hasStep)
@@ -54,7 +54,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
 
     /// <summary>An urgent trial takes the device, and the other server's trial ends. So the paused trial changes its server each time.</summary>
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task One_hash_after_five_pauses_and_moves(bool hasStep)
@@ -88,7 +88,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task The_quick_start_uses_four_GPUs_or_says_why_not()
     {
         await using var scenario = new Scenario();

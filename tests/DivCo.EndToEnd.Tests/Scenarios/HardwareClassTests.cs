@@ -18,7 +18,7 @@ public sealed class HardwareClassTests
     ];
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_checkpoint_of_the_other_maker_is_kept_and_not_continued()
     {
         await using var scenario = new Scenario();

@@ -10,7 +10,7 @@ public sealed class LastSaveTests
 
     /// <summary>This is how a Slurm job ends.</summary>
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Workers_save_when_Redis_and_all_servers_end_at_once_and_the_next_servers_continue_from_there()
     {
         Redis.SkipIfMissing();

@@ -6,7 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class LocalRunTests
 {
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task An_interrupted_run_saves_a_checkpoint_and_later_reaches_the_hash_of_an_undisturbed_run()
     {
         await using var scenario = new Scenario();
@@ -58,7 +58,7 @@ public sealed class LocalRunTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task After_a_kill_the_next_run_has_the_devices_to_itself()
     {
         await using var scenario = new Scenario();
@@ -75,7 +75,7 @@ public sealed class LocalRunTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_server_that_dies_again_and_again_ends_the_run_at_once_and_the_next_run_goes_on()
     {
         await using var scenario = new Scenario();

@@ -43,7 +43,7 @@ public sealed class LostRecordsTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_trial_continues_from_a_checkpoint_whose_record_was_lost()
     {
         await using var scenario = new Scenario();

@@ -12,7 +12,7 @@ public sealed class LostRedisTests
     private const string Lost = "are lost";
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task The_loss_is_reported_and_a_restart_brings_all_sweeps_back()
     {
         Redis.SkipIfMissing();
@@ -72,7 +72,7 @@ public sealed class LostRedisTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task When_the_right_records_come_back_everything_continues()
     {
         Redis.SkipIfMissing();
@@ -101,7 +101,7 @@ public sealed class LostRedisTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task If_one_silo_starts_after_the_loss_the_other_servers_restart_by_themselves()
     {
         Redis.SkipIfMissing();

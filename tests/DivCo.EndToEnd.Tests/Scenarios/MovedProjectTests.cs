@@ -25,7 +25,7 @@ public sealed class MovedProjectTests
         """;
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_server_continues_a_moved_project_and_refuses_other_images()
     {
         await using var scenario = await MoveHalfTrainedProject();
@@ -52,7 +52,7 @@ public sealed class MovedProjectTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_run_continues_a_moved_project_with_its_id_or_without_one()
     {
         await using var scenario = await MoveHalfTrainedProject();

@@ -27,7 +27,7 @@ public sealed partial class OneHashTests(SharedServers shared) : IClassFixture<S
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task One_worker_two_in_a_process_two_processes_twice_and_three_workers_give_one_hash()
     {
         await using var scenario = new Scenario();
@@ -65,7 +65,7 @@ public sealed partial class OneHashTests(SharedServers shared) : IClassFixture<S
     [Theory]
     [InlineData("{data: 8}", "batch")]
     [InlineData("{data: 4, negatives: 2}\n    contrast_every: 1", "instance")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task One_two_three_five_and_eight_workers_give_one_hash(string shards, string norm)
     {
         // With three workers, some have an odd number of shards. Each server has

@@ -9,7 +9,6 @@ public sealed class OtherToolsTests
     private static readonly string _spec = Specs.Tiny(steps: 8, workers: 1);
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task MLflow_and_TensorBoard_have_the_settings_metrics_and_pictures_of_a_run()
     {
         await using var scenario = new Scenario();

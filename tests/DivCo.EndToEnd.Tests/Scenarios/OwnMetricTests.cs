@@ -27,7 +27,6 @@ public sealed class OwnMetricTests
     private static CancellationToken Cancel => TestContext.Current.CancellationToken;
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_run_ranks_by_an_own_metric_and_evaluates_as_divco_evaluate_does()
     {
         await using var scenario = CreateScenario();
@@ -60,7 +59,6 @@ public sealed class OwnMetricTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Only_the_users_code_needs_the_permission_and_a_submission_repairs_damaged_weights()
     {
         await using var scenario = CreateScenario();

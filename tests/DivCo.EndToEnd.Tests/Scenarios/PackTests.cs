@@ -47,7 +47,7 @@ public sealed class PackTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_trial_shows_the_progress_of_reading_and_can_be_stopped_meanwhile()
     {
         const string Progress = "reading images: 41,000 of 202,599";
@@ -73,7 +73,7 @@ public sealed class PackTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Without_room_a_trial_reads_the_files_says_so_and_gets_the_same_weights()
     {
         await using var scenario = Create();

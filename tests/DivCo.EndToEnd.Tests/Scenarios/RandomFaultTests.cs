@@ -48,7 +48,7 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
     private Trial _trial = new();
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public Task A_loop_ends_with_its_undisturbed_hashes()
     {
         TestPython.Require("torch");
@@ -70,7 +70,7 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public Task A_built_in_task_ends_with_its_undisturbed_hashes() =>
         Survive(seed: 2, (steps, isDisturbed) =>
             isDisturbed

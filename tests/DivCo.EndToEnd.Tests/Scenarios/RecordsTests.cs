@@ -10,7 +10,7 @@ public sealed class RecordsTests
 
     /// <summary>Here, the home folder isn't writable, as in a container without a user. The server must not need it for records or keys.</summary>
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_server_and_a_run_in_one_folder_know_the_same_sweeps()
     {
         await using var scenario = new Scenario { ServersFindRecords = true };
@@ -27,7 +27,7 @@ public sealed class RecordsTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Deleting_without_a_server_removes_only_the_named_sweep()
     {
         await using var scenario = new Scenario { ServersFindRecords = true };

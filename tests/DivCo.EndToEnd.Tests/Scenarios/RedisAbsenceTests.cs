@@ -13,7 +13,7 @@ public sealed class RedisAbsenceTests
     public Task Trainings_go_on_decisions_wait_and_nothing_is_lost() => Away(TimeSpan.FromSeconds(8));
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public Task Nothing_is_lost_within_a_minute_either() => Away(TimeSpan.FromMinutes(1));
 
     private static async Task Away(TimeSpan absence)

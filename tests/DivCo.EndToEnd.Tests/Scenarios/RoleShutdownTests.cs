@@ -11,7 +11,7 @@ public sealed class RoleShutdownTests
     private static readonly TimeSpan _grace = TimeSpan.FromSeconds(30);
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Servers_of_every_role_shut_down_cleanly_and_nothing_is_lost()
     {
         await using var scenario = new Scenario();

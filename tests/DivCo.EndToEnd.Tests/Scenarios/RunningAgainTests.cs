@@ -9,7 +9,6 @@ public sealed class RunningAgainTests
     private static readonly string _plain = Specs.Tiny(steps: 10, workers: 1, every: 2);
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task More_steps_continue_all_trials_of_a_search_that_learns()
     {
         await using var scenario = new Scenario();
@@ -69,7 +68,6 @@ public sealed class RunningAgainTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Other_workers_continue_in_place_and_a_finished_sweep_trains_anew()
     {
         await using var scenario = new Scenario();

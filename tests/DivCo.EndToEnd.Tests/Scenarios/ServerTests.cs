@@ -117,13 +117,13 @@ public sealed class ServerTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public Task A_server_that_trains_shuts_down_cleanly_and_the_sweep_can_be_continued_later() =>
         All_servers_that_train_shut_down_cleanly_and_the_sweep_can_be_continued_later("only");
 
     [Theory]
     [InlineData("north", "south")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task All_servers_that_train_shut_down_cleanly_and_the_sweep_can_be_continued_later(
         params string[] servers
     )

@@ -3,7 +3,7 @@ using DivCo.EndToEnd.Tests.Processes;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Two real servers train the loop of tests/python/traffic_steps.py, and the kernel counts all bytes on their cables.</summary>
-[Trait("speed", "release")]
+[Trait("speed", "long")]
 public sealed class ServerTrafficTests(ITestOutputHelper output)
 {
     private const int Inputs = 1024;

@@ -1,7 +1,7 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the shards of tests/python/shard_steps.py, and one of them leaves or dies.</summary>
-[Trait("speed", "release")]
+[Trait("speed", "long")]
 public sealed class ShardMoveTests : IAsyncDisposable
 {
     private readonly Scenario _scenario = new();

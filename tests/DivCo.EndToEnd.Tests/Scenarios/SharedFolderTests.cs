@@ -9,7 +9,6 @@ public sealed class SharedFolderTests
     private const int Endless = 1_000_000;
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Commands_reach_the_run_of_their_sweep_and_a_kill_disturbs_no_other()
     {
         await using var scenario = new Scenario();

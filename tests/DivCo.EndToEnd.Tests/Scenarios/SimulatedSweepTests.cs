@@ -22,7 +22,7 @@ public sealed class SimulatedSweepTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_larger_sweep_decides_the_same_on_1_4_and_16_devices_and_through_kills()
     {
         var spec = Spec(trials: 100, atOnce: 8);
@@ -56,7 +56,7 @@ public sealed class SimulatedSweepTests
 
     /// <summary>With Redis, the test kills the server less often, because the name of a killed server stays reserved for half a minute.</summary>
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(false, 12)]
     [InlineData(true, 3)]
     public async Task Kills_lose_double_and_change_no_decision(bool inRedis, int kills)
@@ -66,7 +66,7 @@ public sealed class SimulatedSweepTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_sweep_decides_and_trains_the_same_on_1_and_2_real_devices_and_through_a_kill()
     {
         var spec = Specs

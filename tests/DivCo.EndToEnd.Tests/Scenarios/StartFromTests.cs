@@ -26,7 +26,7 @@ public sealed class StartFromTests
         """;
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_user_adds_a_class_and_continues_with_one_hash_even_after_the_source_is_deleted()
     {
         await using var scenario = new Scenario();
@@ -120,7 +120,7 @@ public sealed class StartFromTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Trials_that_were_deleted_without_a_server_stay_deleted_even_if_the_records_are_lost()
     {
         await using var scenario = new Scenario();

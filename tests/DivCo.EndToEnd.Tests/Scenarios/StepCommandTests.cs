@@ -19,7 +19,6 @@ public sealed class StepCommandTests
         """;
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_server_runs_no_step_unless_its_own_operator_allows_it()
     {
         await using var scenario = CreateScenario();
@@ -38,7 +37,6 @@ public sealed class StepCommandTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_download_has_the_code_but_a_stranger_must_trust_it()
     {
         await using var scenario = CreateScenario();
@@ -56,7 +54,6 @@ public sealed class StepCommandTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_run_shows_the_rules_then_the_output_and_the_traceback_once()
     {
         await using var scenario = CreateScenario();
@@ -82,7 +79,6 @@ public sealed class StepCommandTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Verify_kills_a_server_in_a_step_and_gets_one_hash()
     {
         await using var scenario = CreateScenario();

@@ -8,7 +8,6 @@ public sealed class StepGpuTests
     private const string InBf16 = "arguments: {bf16: true}";
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task One_two_and_three_GPUs_give_one_hash_also_after_a_killed_child()
     {
         await using var scenario = CreateScenario(gpus: 3);
@@ -45,7 +44,6 @@ public sealed class StepGpuTests
     [Theory]
     [InlineData("broken", 1)]
     [InlineData("hung", 2)]
-    [Trait("speed", "release")]
     public async Task A_run_avoids_a_full_GPU_and_replaces_one_that_fails_without_a_new_server(
         string fault,
         int workers
@@ -66,7 +64,6 @@ public sealed class StepGpuTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task After_a_lack_of_memory_a_new_child_ends_with_the_same_hash()
     {
         await using var scenario = CreateScenario(gpus: 1);
@@ -102,7 +99,6 @@ public sealed class StepGpuTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_step_that_never_fits_fails_with_advice()
     {
         await using var scenario = CreateScenario(gpus: 1);

@@ -12,11 +12,10 @@ public sealed class StepKillTests
 
     [Fact]
     [Trait("speed", "long")]
-    [Trait("speed", "release")]
     public Task Kills_leave_the_hash_unchanged_on_GPUs_too() => CompareWithOneWorker(onGpus: true);
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_hanging_child_and_its_loaders_end_with_their_killed_server()
     {
         await using var scenario = CreateScenario();

@@ -18,7 +18,6 @@ public sealed class StepServerTests
     ];
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Each_server_says_once_what_it_lacks_and_the_trial_moves_to_one_that_has_it()
     {
         await using var scenario = CreateScenario();
@@ -51,7 +50,6 @@ public sealed class StepServerTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Only_workers_with_equal_versions_train_together()
     {
         await using var scenario = CreateScenario();
@@ -81,7 +79,6 @@ public sealed class StepServerTests
     [InlineData("root", null)]
     [InlineData("root", "nobody")]
     [InlineData("daemon", "nobody")]
-    [Trait("speed", "release")]
     public async Task A_hostile_step_of_another_user_gets_nothing_and_ends_with_its_server(string owner, string? user)
     {
         await using var scenario = await CreateOpenScenario();

@@ -24,7 +24,7 @@ public sealed class StorageTests
     [InlineData(Trouble.ResultsFull)]
     [InlineData(Trouble.ResultsReadOnly)]
     [InlineData(Trouble.DataFull)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_trial_pauses_while_it_cannot_write_and_goes_on_by_itself(Trouble trouble)
     {
         await using var scenario = new Scenario();

@@ -130,7 +130,6 @@ public sealed class SurroundingsTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Trials_that_share_a_GPU_keep_their_weights()
     {
         await using var scenario = new Scenario();

@@ -93,7 +93,7 @@ public sealed class SweepFolderTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_folder_from_another_machine_wins_over_the_record_of_a_killed_run()
     {
         await using var scenario = new Scenario();
@@ -116,7 +116,7 @@ public sealed class SweepFolderTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_run_whose_folder_is_renamed_ends_and_continues_under_the_new_name()
     {
         await using var scenario = new Scenario();
@@ -134,7 +134,7 @@ public sealed class SweepFolderTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_trial_waits_for_its_volume_and_gets_the_same_weights()
     {
         await using var scenario = new Scenario();
@@ -154,7 +154,7 @@ public sealed class SweepFolderTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task A_login_node_shows_the_sweep_of_a_job_as_running_until_it_ends()
     {
         await using var scenario = new Scenario();

@@ -7,7 +7,7 @@ public sealed class SweepLifeTests
 {
     /// <summary>A trial ends with the same weights even if it was paused and resumed, or if its server was killed.</summary>
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Paused_and_resumed_trials_have_the_same_weights()
     {
         await using var scenario = new Scenario();

@@ -29,7 +29,7 @@ public sealed class TrainedWorkTests
     private static readonly string[] _simulated = ["--devices", "sim:1", "--sim-step", "2ms"];
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task An_old_backup_of_Redis_loses_no_step_and_no_trial()
     {
         Redis.SkipIfMissing();
@@ -51,7 +51,7 @@ public sealed class TrainedWorkTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task Without_records_and_decisions_a_sweep_adopts_the_trials_in_its_folder()
     {
         await using var scenario = new Scenario();
@@ -70,7 +70,7 @@ public sealed class TrainedWorkTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task On_another_hardware_class_run_ends_and_names_the_option_that_continues()
     {
         await using var scenario = new Scenario();

@@ -47,7 +47,6 @@ public sealed class TransferTests
     private static CancellationToken Cancel => TestContext.Current.CancellationToken;
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Photos_go_in_and_a_sweep_with_the_hashes_of_a_local_run_comes_out()
     {
         await using var scenario = new Scenario();
@@ -133,7 +132,6 @@ public sealed class TransferTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Patches_travel_too()
     {
         await using var scenario = new Scenario();
@@ -162,7 +160,6 @@ public sealed class TransferTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task Transfers_continue_after_kills_and_send_nothing_twice()
     {
         await using var scenario = new Scenario();
@@ -346,7 +343,6 @@ public sealed class TransferTests
     }
 
     [Fact]
-    [Trait("speed", "release")]
     public async Task A_copied_sweep_does_not_train_while_a_link_leads_out_of_its_folder()
     {
         await using var scenario = new Scenario();

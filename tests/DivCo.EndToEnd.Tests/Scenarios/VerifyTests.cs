@@ -7,7 +7,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class VerifyTests
 {
     [Fact]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task One_two_and_three_workers_a_kill_and_a_resume_come_to_one_result()
     {
         await using var scenario = new Scenario();

@@ -23,7 +23,7 @@ public sealed class GpuLayoutTests : NullGpuTest
     [InlineData("penalty")]
     [InlineData("paired")]
     [InlineData("unpaired")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public async Task One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results(string name)
     {
         var trial = GpuTrial.Create(name, dataShards: name == "classes" ? 4 : 2, negativeShards: 2);

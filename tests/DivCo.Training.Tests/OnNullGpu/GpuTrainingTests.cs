@@ -87,7 +87,7 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("modulated")]
     [InlineData("BicycleGAN")]
     [InlineData("domains")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void A_rectangle_has_the_losses_of_a_CPU_and_one_hash(string trial)
     {
         var (config, data) = ShapedTrials.Create(trial, new(28, 44), shards: 2);
@@ -118,7 +118,7 @@ public sealed class GpuTrainingTests : NullGpuTest
     [InlineData("batch norm", Precision.Bf16)]
     [InlineData("BicycleGAN", Precision.Float32)]
     [InlineData("cross cycle", Precision.Float32)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void One_two_three_and_eight_GPUs_give_one_hash_for_every_task(string trial, Precision precision)
     {
         var (config, data) = Trial(trial, dataShards: 4);

@@ -62,7 +62,7 @@ internal sealed class DivcoProcess : IDisposable
     public Task Kill()
     {
         Send(Signal.Kill);
-        return Deadline.Until($"{Name} to be gone", () => HasExited);
+        return Deadline.Until($"{Name} to be gone", () => HasExited && Hosts.Find(Id) is null);
     }
 
     /// <summary>
@@ -117,9 +117,9 @@ internal sealed class DivcoProcess : IDisposable
     private async Task WatchProcessorTime(int id, Action noteProgress)
     {
         var noted = 0;
-        while (await _progressTimer.WaitForNextTickAsync() && ReadProcessorSeconds(id) is { } seconds)
+        while (await _progressTimer.WaitForNextTickAsync() && ReadProcessorSeconds(Hosts.Find(id) ?? id) is { } seconds)
         {
-            if (seconds > noted)
+            if (seconds != noted)
             {
                 noted = seconds;
                 noteProgress();

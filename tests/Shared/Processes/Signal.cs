@@ -19,6 +19,12 @@ internal static class Signals
     /// <summary>Returns false if the process no longer exists.</summary>
     public static bool Send(int process, Signal signal)
     {
+        // A process can't pass these two on to its host.
+        if (signal is Signal.Stop or Signal.Continue && Hosts.Find(process) is { } host)
+        {
+            Send(host, signal);
+        }
+
         if (Kill(process, (int)signal) == 0)
         {
             return true;

@@ -26,7 +26,7 @@ public sealed class ImageDistanceTests
     public void Photos_of_32_pixels(string task) => Check(new Photos(task, 3, 32, count: 100));
 
     [Theory]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     [InlineData(Photos.Classes, 1, 48, 200)]
     [InlineData(Photos.Pairs, 3, 128, 128)]
     [InlineData(Photos.Domains, 7, 72, 40)]

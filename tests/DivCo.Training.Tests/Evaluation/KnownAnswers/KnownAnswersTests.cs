@@ -96,7 +96,7 @@ public sealed class KnownAnswersTests : IDisposable
     [Theory]
     [InlineData(200, 200)]
     [InlineData(320, 80)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Domains(int countA, int countB) =>
         Check(
             UnpairedTrials.Config(),

@@ -45,7 +45,6 @@ public sealed class OnnxExportTests : IDisposable
     [InlineData(Norm.Batch)]
     [InlineData(Norm.Instance)]
     [InlineData(Norm.None)]
-    [Trait("speed", "release")]
     public void Models_of_classes_generate_the_same_images_from_the_average_of_the_weights(Norm norm)
     {
         var config = TestTrials.Config(norm: norm);
@@ -81,7 +80,6 @@ public sealed class OnnxExportTests : IDisposable
     [Theory]
     [InlineData("a_to_b.onnx", 0)]
     [InlineData("b_to_a.onnx", 1)]
-    [Trait("speed", "release")]
     public void Unpaired_models_generate_the_same_images_and_take_other_sizes(string file, int domain)
     {
         Export(UnpairedTrials.Config(), UnpairedTrials.Waves, condition: domain * UnpairedTrials.Waves.CountA);
@@ -99,7 +97,6 @@ public sealed class OnnxExportTests : IDisposable
     [InlineData("modulated", 45, 26)]
     [InlineData("BicycleGAN", 45, 26)]
     [InlineData("domains", 20, 36)]
-    [Trait("speed", "release")]
     public void Rectangles_with_other_channels_are_the_same_in_PyTorch_and_in_ONNX(string trial, int height, int width)
     {
         var (config, data) = ShapedTrials.Create(trial, new(height, width));

@@ -39,7 +39,7 @@ public sealed class OwnTrainingTests
     [InlineData(null, "Patches", "")]
     [InlineData("Painter", "Judge", """ "diversity_loss": "latent_regression", "negatives": null """)]
     [InlineData("Skips", "Patches", """ "shards": {"negatives": 2}, "contrast_every": 4 """)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void It_also_has_beside_a_built_in_network_and_with_other_losses(
         string? generator,
         string? discriminator,
@@ -49,7 +49,7 @@ public sealed class OwnTrainingTests
     [Theory]
     [InlineData("Painter", "Judge")]
     [InlineData("Skips", "Patches")]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void Garbage_collections_change_no_bit(string generator, string discriminator)
     {
         var config = OwnTrials.Config(generator, discriminator, """ "steps": 10 """);

@@ -31,7 +31,7 @@ public sealed class PairedRunTests(ITestOutputHelper output)
 
     [Theory]
     [MemberData(nameof(Trials))]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
         string terms,
         NetworkArchitecture architecture

@@ -12,7 +12,7 @@ public sealed class ExactnessTests
     [InlineData(4, 1, nameof(Terms.ModeSeeking))]
     [InlineData(4, 1, nameof(Terms.LatentRegression))]
     [InlineData(4, 1, nameof(Terms.None))]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers(int data, int negatives, string terms) =>
         Check(UnpairedTrials.Config(data, negatives, terms));
 

@@ -32,7 +32,7 @@ public sealed class UnpairedRunTests(ITestOutputHelper output)
     [InlineData(nameof(Terms.LatentRegression), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.None), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.DivCo), Reconstruction.Cycle)]
-    [Trait("speed", "release")]
+    [Trait("speed", "long")]
     public void The_cycle_loss_also_falls_with_other_settings(string terms, Reconstruction reconstruction) =>
         CheckThatCycleLossFalls(terms, reconstruction);
 
