@@ -250,45 +250,14 @@ internal static class TrialLifecycle
         var quorum = QuorumLifecycle.Next(state.Quorum, view, state.Size, timeouts);
         var member =
             quorum.State.Members.Count > 0 ? view.FindReport(quorum.State.Members[0], quorum.State.Epoch)?.Phase : null;
-        var next = ApplyQuorum(state, quorum, member);
-        if (next.Phase == TrialPhase.Running && IsIncident(state.Quorum, quorum, view))
-        {
-            var isInWarning = state.Retries.WarnedEpoch == state.Quorum.Epoch;
-            next = next.AddIncident(isInWarning ? "a worker has failed" : quorum.Reason);
-        }
-
-        if (next.Phase == TrialPhase.Failed)
-        {
-            var reports = state.Quorum.Members.Select(worker => view.FindReport(worker, state.Quorum.Epoch)).ToList();
-            next = next with
-            {
-                HasDiverged = reports.Exists(report => report is { HasDiverged: true }),
-                LacksGoal = reports.Exists(report => report is { LacksGoal: true }),
-            };
-        }
-
-        if (
-            next is { Phase: TrialPhase.Running, Order.Stop: true, Quorum.Phase: QuorumPhase.Halting }
-            && view.Now - next.Quorum.Since > timeouts.Halt + timeouts.Silence
-        )
-        {
-            next = StopWaiting(next);
-        }
-
-        if (next is { Phase: TrialPhase.Running, Order.Stop: true } && quorum.Reading is not null)
-        {
-            next = StopWaiting(next) with
-            {
-                Reason = "stopped on request while it read its images, or checked a proof",
-            };
-        }
-
-        // Workers that can't reach each other would never agree on a last step.
+        var applied = ApplyQuorum(state, quorum, member);
         var isCutOff = quorum.Cause == QuorumCause.PeerLost && QuorumProblem.IsCutOff(state.Quorum, view);
-        if (isCutOff && next is { Phase: TrialPhase.Running, Order.Stop: true })
+        var next = applied.Phase switch
         {
-            next = StopWaiting(next) with { Reason = "stopped on request while its workers couldn't reach each other" };
-        }
+            TrialPhase.Running => StopIfStuck(NoteIncident(applied)),
+            TrialPhase.Failed => AddFailureKind(applied, state.Quorum, view),
+            _ => applied,
+        };
 
         var isWaiting = quorum.IsShort || quorum.Reading is not null;
         if ((isWaiting || isCutOff) && next is { Phase: TrialPhase.Running, PauseReason: not null })
@@ -308,6 +277,43 @@ internal static class TrialLifecycle
             Warning = quorum.Warning,
             IsWaiting = isWaiting,
             IsShort = quorum.IsShort,
+        };
+
+        TrialState NoteIncident(TrialState running)
+        {
+            var isInWarning = state.Retries.WarnedEpoch == state.Quorum.Epoch;
+            var reason = isInWarning ? "a worker has failed" : quorum.Reason;
+            return IsIncident(state.Quorum, quorum, view) ? running.AddIncident(reason) : running;
+        }
+
+        // Carries out a requested stop that the quorum can't.
+        TrialState StopIfStuck(TrialState running) =>
+            running switch
+            {
+                not { Order.Stop: true } => running,
+                { Quorum: { Phase: QuorumPhase.Halting, Since: var since } }
+                    when view.Now - since > timeouts.Halt + timeouts.Silence => StopWaiting(running),
+                _ when quorum.Reading is not null => StopWaiting(running) with
+                {
+                    Reason = "stopped on request while it read its images, or checked a proof",
+                },
+                // Workers that can't reach each other would never agree on a last step.
+                _ when isCutOff => StopWaiting(running) with
+                {
+                    Reason = "stopped on request while its workers couldn't reach each other",
+                },
+                _ => running,
+            };
+    }
+
+    /// <summary>Adds the kind of failure that the members of a failed trial's last quorum report.</summary>
+    private static TrialState AddFailureKind(TrialState failed, QuorumState last, QuorumView view)
+    {
+        var reports = last.Members.Select(worker => view.FindReport(worker, last.Epoch)).ToList();
+        return failed with
+        {
+            HasDiverged = reports.Exists(report => report is { HasDiverged: true }),
+            LacksGoal = reports.Exists(report => report is { LacksGoal: true }),
         };
     }
 

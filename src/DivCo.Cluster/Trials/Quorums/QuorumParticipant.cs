@@ -87,7 +87,7 @@ internal sealed record QuorumParticipant(string DeviceId, string Incarnation)
                 QuorumAction.Train
             ),
             RequestStop when Phase == QuorumMemberPhase.Running => new(this, QuorumAction.Stop),
-            _ => new(this, QuorumAction.None),
+            Go or RequestStop => new(this, QuorumAction.None),
         };
     }
 
