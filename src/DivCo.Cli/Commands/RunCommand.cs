@@ -1,6 +1,7 @@
 using System.CommandLine;
 using DivCo.Api.V1;
 using DivCo.Children;
+using DivCo.Cli.Connection;
 using DivCo.Cli.LocalCluster;
 using DivCo.Cli.Options;
 using DivCo.Cli.Output;
@@ -62,52 +63,15 @@ internal sealed class RunCommand(
     {
         using var snapshot = new FolderSnapshot();
         using var sweeps = Options.OpenResults(cancel);
-        if (amendment is { Folder: var stored })
-        {
-            var resumed = await CheckAsync(ReadStored(stored), checkMachine, beforeSlowCheck, RecallAsync);
-            return new(stored.Id, resumed.Resolved, Call: null);
-        }
-
-        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, half => half.PrepareCheck(Instructions));
-        source = await new SweepFinder(source, sweeps, terminal, cancel).KeepChoicesAsync();
-        var results = new ResultsLayout(Path.GetFullPath(Options.Results));
-        var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
-        var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
-        var written = isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve();
-        var finder = new SweepFinder(source, sweeps, terminal, cancel);
-        var file = await CheckAsync(written, checkMachine, beforeSlowCheck, () => finder.PredictAsync(written));
-        return await finder.ChooseAsync(file);
-
-        async Task<RecordedSweep?> RecallAsync()
-        {
-            var before = amendment.Before;
-            var earlier = new RecordedSweep(before, await RecordedSweep.ReadCallAsync(sweeps, before.Id));
-            return earlier.IsFinished ? null : earlier;
-        }
-    }
-
-    /// <exception cref="CommandException">The sweep's spec.yaml can't be read, or isn't trusted.</exception>
-    private SweepFile ReadStored(SweepFolder sweep)
-    {
-        var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
-        TrainingHalf.Of(draft.Way).PrepareCheck(Instructions);
-        return OwnNetworkCheck.Resolve(Locate(draft.Resolve(), sweep));
-    }
-
-    /// <param name="findEarlier">Returns the sweep that the call might continue.</param>
-    private async Task<SweepFile> CheckAsync(
-        SweepFile written,
-        Func<SweepSpec, Task> checkMachine,
-        Func<ResolvedSpec, RecordedSweep?, Task>? beforeSlowCheck,
-        Func<Task<RecordedSweep?>> findEarlier
-    )
-    {
+        var finder = amendment is null ? await CreateFinderAsync(sweeps) : null;
+        var written = finder is null ? ReadStored(amendment!.Folder) : ReadSource(finder.Source);
         if (written.Errors.Count == 0)
         {
             await checkMachine(DeviceAssignment.Complete(written.Resolved));
             if (beforeSlowCheck is not null && TrainingHalf.Of(written.Spec).HasSlowCheck)
             {
-                await beforeSlowCheck(written.Resolved, await findEarlier());
+                var earlier = finder is null ? await RecallAsync(sweeps) : await finder.PredictAsync(written);
+                await beforeSlowCheck(written.Resolved, earlier);
             }
         }
 
@@ -118,7 +82,38 @@ internal sealed class RunCommand(
             );
         }
 
-        return await CheckCodeAndImagesAsync(written);
+        var file = await CheckCodeAndImagesAsync(written);
+        return finder is null ? new(amendment!.Folder.Id, file.Resolved, Call: null) : await finder.ChooseAsync(file);
+    }
+
+    private async Task<SweepFinder> CreateFinderAsync(ClusterConnection sweeps)
+    {
+        var source = await SweepSource.OpenAsync(arguments, terminal, cancel, half => half.PrepareCheck(Instructions));
+        return await SweepFinder.CreateAsync(source, sweeps, terminal, cancel);
+    }
+
+    /// <summary>Returns the sweep of the amendment. Null if it's finished.</summary>
+    private async Task<RecordedSweep?> RecallAsync(ClusterConnection sweeps)
+    {
+        var before = amendment!.Before;
+        var earlier = new RecordedSweep(before, await RecordedSweep.ReadCallAsync(sweeps, before.Id));
+        return earlier.IsFinished ? null : earlier;
+    }
+
+    private SweepFile ReadSource(SweepSource source)
+    {
+        var results = new ResultsLayout(Path.GetFullPath(Options.Results));
+        var own = arguments.GetValue(Arguments.Id) is { } id ? results.GetSweep(id) : null;
+        var isOwnSpec = own?.SpecPath == Path.GetFullPath(arguments.GetValue(Arguments.Source)!);
+        return isOwnSpec ? Locate(source.Resolve(), own!) : source.Resolve();
+    }
+
+    /// <exception cref="CommandException">The sweep's spec.yaml can't be read, or isn't trusted.</exception>
+    private SweepFile ReadStored(SweepFolder sweep)
+    {
+        var draft = SweepTrust.ReadFile(sweep.SpecPath, sweep.Id, Options.TrustsCode);
+        TrainingHalf.Of(draft.Way).PrepareCheck(Instructions);
+        return OwnNetworkCheck.Resolve(Locate(draft.Resolve(), sweep));
     }
 
     /// <summary>Returns a sweep's own spec.yaml with its rules, and the places of its latest call.</summary>

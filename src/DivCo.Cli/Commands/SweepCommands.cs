@@ -20,12 +20,12 @@ internal static class SweepCommands
     {
         var source = await SweepSource.OpenAsync(arguments, terminal, cancel);
         using var connection = NearestServer.Connect(arguments, cancel);
-        source = await new SweepFinder(source, connection, terminal, cancel).KeepChoicesAsync();
-        var file = await new CodeCheck(terminal, cancel).ObserveAsync(source.Resolve());
+        var finder = await SweepFinder.CreateAsync(source, connection, terminal, cancel);
+        var file = await new CodeCheck(terminal, cancel).ObserveAsync(finder.Source.Resolve());
         SpecInput.Read(file, terminal);
 
         // The client chooses the id, not the server, so that a repeated call can't create a second sweep.
-        var chosen = await new SweepFinder(source, connection, terminal, cancel).ChooseAsync(file);
+        var chosen = await finder.ChooseAsync(file);
         var id = chosen.Id;
         await BestCheckpoint.MentionStartAsync(connection, id, chosen.Spec, terminal);
         var uploaded = await CheckedUpload.SendAsync(connection, chosen.Resolved, terminal, cancel, isNew: true);

@@ -24,7 +24,21 @@ internal sealed class SweepFinder(
 {
     private const int IdDigits = 12;
 
+    public SweepSource Source => source;
+
     private string? ChosenId => source.Resume.Id;
+
+    /// <summary>Creates a finder whose <see cref="Source"/> keeps the choices of the sweep that the call might continue.</summary>
+    public static async Task<SweepFinder> CreateAsync(
+        SweepSource source,
+        ClusterConnection sweeps,
+        Terminal terminal,
+        CancellationToken cancel
+    )
+    {
+        var asGiven = new SweepFinder(source, sweeps, terminal, cancel);
+        return asGiven.WithSource(await asGiven.KeepChoicesAsync());
+    }
 
     /// <summary>Returns a sweep's name with a hash of its settings, such as <c>photos-3fa9c1d27b04</c>.</summary>
     public static string CreateId(string name, SweepCall call) =>
@@ -36,8 +50,10 @@ internal sealed class SweepFinder(
             .Where(old => source.Resume.Mode != Resume.No && (source.Resume.Mode != Resume.Default || !old.IsFinished))
             .MaxBy(old => old.Sweep.Status.SubmittedAt);
 
+    private SweepFinder WithSource(SweepSource other) => new(other, sweeps, terminal, cancel);
+
     /// <summary>Returns the call's source with the <see cref="OpenFields"/> and the rules of the sweep that it might continue.</summary>
-    public async Task<SweepSource> KeepChoicesAsync()
+    private async Task<SweepSource> KeepChoicesAsync()
     {
         // With start_from, a file may be valid only with the values that its sweep has inherited.
         var file = source.Resolve();
@@ -84,7 +100,7 @@ internal sealed class SweepFinder(
             {
                 var observed = await new CodeCheck(terminal, cancel).ObserveAsync(written);
                 SpecInput.ThrowIfRefused(observed, terminal);
-                return await new SweepFinder(anew, sweeps, terminal, cancel).ChooseAsync(observed);
+                return await WithSource(anew).ChooseAsync(observed);
             }
         }
 
