@@ -52,7 +52,7 @@ public sealed class BuiltInHalf : TrainingHalf
     /// <param name="source">The checkpoint's folder.</param>
     public static string DescribeStart(TrialSpec trial, string source)
     {
-        var config = TrainingConfig.Parse(trial, path => path);
+        var config = TrainingConfig.Parse(trial);
         return new BuiltInSource(source, trial.Origin, config, OpenImages(config, Split.Train)).Describe();
     }
 
@@ -181,7 +181,7 @@ public sealed class BuiltInHalf : TrainingHalf
         string folder
     )
     {
-        var config = manifest.KeepPreparation(TrainingConfig.Parse(trial, locate: _ => ""));
+        var config = manifest.KeepPreparation(TrainingConfig.Parse(trial));
         return Export(config, checkpoint, manifest, folder).Files;
     }
 
@@ -193,7 +193,7 @@ public sealed class BuiltInHalf : TrainingHalf
         var trial = CheckedTrials.Select(sweep.Resolved).First();
         try
         {
-            var images = OpenTrainingImages(TrainingConfig.Parse(trial, host.LocateTrusted));
+            var images = OpenTrainingImages(TrainingConfig.Parse(trial).LocateFiles(host.LocateTrusted));
             sweep = sweep.WithLoader(new() { Examples = BatchSource.For(images).Count });
             return sweep.With(SweepSpecRules.Check(sweep.Resolved), []);
         }

@@ -36,7 +36,13 @@ public static class StepTimer
         try
         {
             var half = TrainingHalf.Of(trial);
-            using var replica = CreateReplica(half, TrainingConfig.Parse(trial, locate), resources, slot.Gpu, cancel);
+            using var replica = CreateReplica(
+                half,
+                TrainingConfig.Parse(trial).LocateFiles(locate),
+                resources,
+                slot.Gpu,
+                cancel
+            );
             return half.EstimateStepSeconds(replica, Measure(replica, trial, time, folder, cancel));
         }
         finally

@@ -48,7 +48,7 @@ internal sealed record BenchTrial(TrialSpec Spec, TrainingConfig Config, Dataset
                 complete,
                 TrialSearch.DrawNext(SweepPlan.Create(complete, DateTimeOffset.UnixEpoch))!
             );
-            var config = TrainingConfig.Parse(trial, file => file);
+            var config = TrainingConfig.Parse(trial).LocateFiles(file => file);
             return new BenchTrial(
                 trial,
                 config,

@@ -194,7 +194,7 @@ public sealed class StepTrustTests : IDisposable
             .ToList();
         Assert.Equal(values.Length, trials.Select(TrialHash.Of).Distinct().Count());
         Assert.Equal(("tensors", "python"), (trials[0].Task, trials[0].Dataset.Name));
-        Assert.Equal("tensors", TrainingConfig.Parse(trials[0], locate: _ => "").Task);
+        Assert.Equal("tensors", TrainingConfig.Parse(trials[0]).Task);
     }
 
     /// <summary>Writes the checkpoint of a step, whose state no other has.</summary>

@@ -56,7 +56,7 @@ internal sealed record UntrainedCheckpoint(string Task = "class_conditional")
         {
             ClassNames = hasClasses ? Classes : null,
         };
-        var weights = DrawWeights(TrainingConfig.Parse(trial, name => name));
+        var weights = DrawWeights(TrainingConfig.Parse(trial));
         var written = new CheckpointFolder(folder).Write(new TrainingSnapshot(Step, weights, []), facts);
         return Metrics.Count == 0 ? written.Path : CheckpointFolder.AddSampleMetrics(written, Metrics).Path;
     }

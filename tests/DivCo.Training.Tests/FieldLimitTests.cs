@@ -59,7 +59,7 @@ public sealed class FieldLimitTests
         ["data shards"] = ("trial.shards.data resources.workers", "batch_size=1024", Train),
         ["threads"] = ("trial.threads", "", AddOnAllThreads),
         ["workspace"] = ("trial.cudnn_workspace_mib", $"module=train.py:Step@sha256:{new string('a', 64)}", spec =>
-            Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial, step => step).CudnnWorkspaceMib)
+            Assert.Equal(1_000_000, TrainingConfig.Parse(spec.Trial).CudnnWorkspaceMib)
         ),
         ["epochs"] = ("trial.epochs", "loader.examples=3", spec =>
             Assert.Equal(Largest("trial.steps"), ResolvedSpec.Of(spec).Complete.Trial.Steps)
@@ -271,8 +271,7 @@ public sealed class FieldLimitTests
         }
     }
 
-    private static TrainingConfig Parse(SweepSpec spec) =>
-        TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
+    private static TrainingConfig Parse(SweepSpec spec) => TrainingConfig.Parse(SweepDefaults.Resolve(spec, []));
 
     /// <summary>Trains one step, and saves a checkpoint with its picture and its metrics.</summary>
     private static void Train(SweepSpec spec)

@@ -20,7 +20,7 @@ public sealed class OverlappingUpdatesTests
     public void Each_network_has_its_own_optimizer_and_every_update_counts() => _ = Ranks.Run(1, communicator =>
         {
             var spec = ResolvedSpec.Of(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(Trial) }).Complete;
-            var task = new OverlappingUpdates(TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path));
+            var task = new OverlappingUpdates(TrainingConfig.Parse(SweepDefaults.Resolve(spec, [])));
             using var state = new TrainingState(task);
             using var runner = new UpdateRunner(task, communicator, ActivationMemory.AllShards);
             var a = new PlainAdam(beta1: 0.5, isDecoupled: false);
@@ -66,7 +66,7 @@ public sealed class OverlappingUpdatesTests
                  "optimizer": {"lr": 0.01, "beta1": 0.5, "epsilon": 0.5, "weight_decay": 2, "ema_decay": 0.1}}
                 """;
             var spec = ResolvedSpec.Of(new SweepSpec { Trial = TrialSpec.Parser.ParseJson(trial) }).Complete;
-            var config = TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
+            var config = TrainingConfig.Parse(SweepDefaults.Resolve(spec, []));
             (int Step, string Update)[] skips = [(0, "a"), (1, "b"), (2, "both")];
             using var first = new TrainingState(new OverlappingUpdates(config) { Factor = Factor });
             using var second = new TrainingState(new OverlappingUpdates(config) { Factor = Factor });

@@ -52,7 +52,7 @@ public sealed record TrialMemory(long StateBytes, long StepBytes)
     /// <exception cref="TrainingConfigException">A network has more weights than any device can train.</exception>
     public static (TrialSpec Trial, TrialMemory Memory) FindLargest(SweepSpec complete) =>
         new FieldValues(complete)
-            .Corners.Select(trial => (Trial: trial, Memory: Estimate(TrainingConfig.Parse(trial, path => path))))
+            .Corners.Select(trial => (Trial: trial, Memory: Estimate(TrainingConfig.Parse(trial))))
             .MaxBy(corner => corner.Memory.GpuBytes);
 
     /// <param name="gpuBytes">Memory of the GPU. Null if the trial trains on the CPU.</param>

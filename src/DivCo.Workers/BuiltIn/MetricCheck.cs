@@ -58,7 +58,7 @@ internal static class MetricCheck
         CancellationToken cancel
     )
     {
-        var config = TrainingConfig.Parse(trial, host.LocateTrusted);
+        var config = TrainingConfig.Parse(trial).LocateFiles(host.LocateTrusted);
         var module = ModuleFile.Parse(value, host.LocateTrusted);
         var dataRoot = Environment.GetEnvironmentVariable(KnownDataset.RootVariable);
         var program = typeof(ModuleTest).Module.ModuleVersionId;

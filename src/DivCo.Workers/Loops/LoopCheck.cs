@@ -245,7 +245,7 @@ internal sealed class LoopCheck(ICheckHost command, CancellationToken cancel)
 
     private TrainingConfig Parse(CheckedSweep sweep, TrialSpec trial)
     {
-        var config = TrainingConfig.Parse(trial, command.LocateTrusted);
+        var config = TrainingConfig.Parse(trial).LocateFiles(command.LocateTrusted);
         return config with { Step = config.Step! with { Rules = sweep.Rules } };
     }
 

@@ -150,8 +150,7 @@ public sealed class DatasetRecordTests : IDisposable
     {
         DrawMany("project/images/a", first: 0, count: 80);
         Assert.Null(
-            Record("project")
-                .OpenHeldOut(TrainingConfig.Parse(SweepDefaults.Resolve(Complete("project", 32), []), _ => ""))
+            Record("project").OpenHeldOut(TrainingConfig.Parse(SweepDefaults.Resolve(Complete("project", 32), [])))
         );
 
         DrawMany(added, first: 80, count: 120);
@@ -220,8 +219,7 @@ public sealed class DatasetRecordTests : IDisposable
         return ResolvedSpec.Of(spec).Complete;
     }
 
-    private static TrainingConfig Config(string path) =>
-        TrainingConfig.Parse(SweepDefaults.Resolve(Spec(path), []), sha256 => sha256);
+    private static TrainingConfig Config(string path) => TrainingConfig.Parse(SweepDefaults.Resolve(Spec(path), []));
 
     private static void DrawImage(string path, float shade)
     {

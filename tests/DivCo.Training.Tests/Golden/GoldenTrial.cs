@@ -53,7 +53,7 @@ internal sealed record GoldenTrial(TrainingConfig Config, Dataset Data)
             trial.Dataset.Path = Path.GetFullPath(trial.Dataset.Path, folder);
         }
 
-        var config = TrainingConfig.Parse(trial, network => Path.GetFullPath(network, folder));
+        var config = TrainingConfig.Parse(trial);
         return new GoldenTrial(config, DatasetCatalog.Open(config, Split.Train, dataRoot: null));
     }
 }

@@ -50,7 +50,7 @@ public sealed class PublishedStepTests
         double decay
     )
     {
-        var config = TrainingConfig.Parse(GoldenTrial.ReadPaper(paper, baseline), path => path);
+        var config = TrainingConfig.Parse(GoldenTrial.ReadPaper(paper, baseline));
         Assert.Equal(weight > 0 ? [new ObjectiveTerm(baseline, weight)] : [], config.Terms);
         Assert.Equal(baseline == "none", config.ExtraCode);
         Assert.Equal(

@@ -192,7 +192,7 @@ internal sealed record OfflineCheckpoint(string Folder, CheckpointManifest Manif
             trial = SweepCall.Locate(sweep ?? SweepFolder.Containing(folder), trial);
 
             // A checkpoint has no code. See LocateCode.
-            var config = TrainingConfig.Parse(trial, locate: _ => "");
+            var config = TrainingConfig.Parse(trial);
             return new OfflineCheckpoint(folder, manifest, manifest.KeepPreparation(config))
             {
                 Trial = trial,

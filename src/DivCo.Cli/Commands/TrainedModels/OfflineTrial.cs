@@ -194,7 +194,7 @@ internal sealed class OfflineTrial(
     {
         spec = SweepCall.Locate(Folder, spec);
         var sweep = connection.Folder is null ? new(_downloads) : Folder;
-        var parsed = TrainingConfig.Parse(spec, locate: _ => "");
+        var parsed = TrainingConfig.Parse(spec);
         var trustsCode = arguments.GetValue(Arguments.TrustCode);
         var config = TrainingHalf.Of(spec).LocateCode(parsed, sweep, RequireBundle);
         var given = arguments.GetValue(Arguments.Dataset);
@@ -236,7 +236,7 @@ internal sealed class OfflineTrial(
         async Task<bool> IsOtherThanRecordedAsync()
         {
             var records = await FetchFolderAsync(sweep => Path.GetDirectoryName(sweep.DatasetPlaces)!);
-            var request = DatasetRequest.For(TrainingConfig.Parse(spec, _ => ""), Split.Train, DataRoot);
+            var request = DatasetRequest.For(TrainingConfig.Parse(spec), Split.Train, DataRoot);
             return records is not null
                 && new DatasetRecord(new SweepFolder(Path.GetDirectoryName(records)!), DataRoot).IsOther(
                     request,

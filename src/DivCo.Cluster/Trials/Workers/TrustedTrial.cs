@@ -26,6 +26,6 @@ internal sealed record TrustedTrial(TrialSpec Spec, TrainingConfig Config)
             throw ChildException.Missing(distrust);
         }
 
-        return new(trial, TrainingConfig.Parse(trial, value => options.LocateUpload(sweep, value)));
+        return new(trial, TrainingConfig.Parse(trial).LocateFiles(value => options.LocateUpload(sweep, value)));
     }
 }

@@ -5,11 +5,17 @@ using Value = Google.Protobuf.WellKnownTypes.Value;
 namespace DivCo.Sweeps.Settings;
 
 /// <summary>The user's own step, written in PyTorch.</summary>
-/// <param name="File">Path of the step's bundle. It has the user's code, so only a child process may open it.</param>
-public sealed record PythonStepConfig(string File)
+public sealed record PythonStepConfig
 {
     /// <summary>The <see cref="Rules"/> of a new sweep.</summary>
     public const int LatestRules = 2;
+
+    /// <summary>Path of the step's bundle. It has the user's code, so only a child process may open it.</summary>
+    public string File
+    {
+        get => field ?? throw new InvalidOperationException("The step's bundle hasn't been located.");
+        init;
+    }
 
     /// <summary>The arguments of <c>main</c> or of the class, by name.</summary>
     public IReadOnlyDictionary<string, Value> Arguments { get; init; } = new Dictionary<string, Value>();
@@ -47,6 +53,6 @@ public sealed record PythonStepConfig(string File)
         WhenAbsent = true,
         When = nameof(FieldConditions.OwnStep)
     )]
-    internal static PythonStepConfig Parse(TrialSpec trial, Func<string, string> locate) =>
-        new(locate(trial.Module)) { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact };
+    internal static PythonStepConfig Parse(TrialSpec trial) =>
+        new() { Arguments = trial.Arguments, IsExact = !trial.HasExact || trial.Exact };
 }

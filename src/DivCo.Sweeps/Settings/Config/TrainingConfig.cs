@@ -23,7 +23,7 @@ public sealed record TrainingConfig
     /// </summary>
     public IReadOnlyList<ObjectiveTerm> Terms { get; init; } = [];
 
-    /// <summary>The user's own metrics, by name.</summary>
+    /// <summary>The user's own metrics, by name. Empty before <see cref="LocateFiles"/>.</summary>
     public IReadOnlyDictionary<string, ModuleFile> Metrics { get; init; } = new Dictionary<string, ModuleFile>();
 
     /// <summary>The user's own step. Null if the trial trains DivCo's.</summary>
@@ -311,7 +311,7 @@ public sealed record TrainingConfig
 
     internal static FieldDefault StepsDefault => EpochFields.StepsDefault;
 
-    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/quality.md has the measurements.</summary>
+    /// <summary>The term only acts if tau is near the distance between the features of two images. docs/scripts/README.md has the measurements.</summary>
     internal static FieldDefault TauDefault =>
         new("1; encoder vae or attribute: 0.1; generator or content: 0.01; other image-to-image networks: 0.03")
         {
@@ -341,9 +341,8 @@ public sealed record TrainingConfig
         };
 
     /// <summary>Parses a trial that has all its defaults and has passed all checks. Fields that the trial doesn't use are absent.</summary>
-    /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
     /// <exception cref="TrainingConfigException">A field has a value that this release doesn't know.</exception>
-    public static TrainingConfig Parse(TrialSpec trial, Func<string, string> locate)
+    public static TrainingConfig Parse(TrialSpec trial)
     {
         Choice.CheckNames(trial);
         var shared = TrialSettings.Read<TrainingConfig>(trial) with
@@ -351,8 +350,21 @@ public sealed record TrainingConfig
             Spec = trial,
             Dataset = DatasetConfig.Parse(trial),
         };
-        return TrainingWay.Of(trial).Complete(shared, locate);
+        return TrainingWay.Of(trial).Complete(shared);
     }
+
+    /// <summary>Returns the config with the files of its step and of its <see cref="Metrics"/>. A training needs them.</summary>
+    /// <param name="locate">Returns the path of the file that a value of one of the <see cref="UploadFields"/> names.</param>
+    public TrainingConfig LocateFiles(Func<string, string> locate) =>
+        Step is null
+            ? this with
+            {
+                Metrics = ModuleFile.ParseMetrics(Spec, locate),
+            }
+            : this with
+            {
+                Step = Step with { File = locate(Spec.Module) },
+            };
 
     /// <summary>Returns the optimizer of a built-in network, such as <see cref="TrainedNetworks.Generator"/>.</summary>
     public OptimizerConfig GetOptimizer(string network) => Optimizers.GetValueOrDefault(network, Optimizer);

@@ -186,7 +186,7 @@ internal sealed class BuiltInWay : TrainingWay
 
     internal override string? DescribeUnknownParameter(string path) => null;
 
-    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate)
+    internal override TrainingConfig Complete(TrainingConfig shared)
     {
         var trial = shared.Spec;
         var networks = TrainedNetworks.Of(trial);
@@ -194,7 +194,6 @@ internal sealed class BuiltInWay : TrainingWay
         return shared with
         {
             Terms = ObjectiveTerm.ParseAll(trial),
-            Metrics = ModuleFile.ParseMetrics(trial, locate),
             Model = TrialSettings.Read<ModelConfig>(trial),
             Optimizer = OptimizerConfig.Parse(trial, networks, network: null),
             Optimizers = named

@@ -165,10 +165,10 @@ internal sealed class PythonWay : TrainingWay
             ? null
             : "is not an argument of your main or your LightningModule; search one of the names in its signature, or add this one there";
 
-    internal override TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate) =>
+    internal override TrainingConfig Complete(TrainingConfig shared) =>
         shared with
         {
-            Step = PythonStepConfig.Parse(shared.Spec, locate),
+            Step = PythonStepConfig.Parse(shared.Spec),
         };
 
     /// <remarks>With one shard, a step computes what the user's loop computes.</remarks>

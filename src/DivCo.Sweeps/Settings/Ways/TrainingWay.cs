@@ -156,8 +156,7 @@ public abstract class TrainingWay
     internal abstract string? DescribeUnknownParameter(string path);
 
     /// <summary>Adds the settings that only this way has.</summary>
-    /// <inheritdoc cref="TrainingConfig.Parse" path="/param"/>
-    internal abstract TrainingConfig Complete(TrainingConfig shared, Func<string, string> locate);
+    internal abstract TrainingConfig Complete(TrainingConfig shared);
 
     /// <summary>Returns the default of <c>shards.data</c>. It changes the weights, so it must not depend on workers or devices.</summary>
     internal abstract int ChooseDefaultShards(SweepSpec spec);

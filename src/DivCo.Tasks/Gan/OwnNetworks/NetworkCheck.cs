@@ -70,7 +70,7 @@ public static class NetworkCheck
     }
 
     private static IEnumerable<TrainingConfig> ListConfigs(ResolvedSpec spec) =>
-        CheckedTrials.Select(spec).Select(trial => TrainingConfig.Parse(trial, path => path));
+        CheckedTrials.Select(spec).Select(TrainingConfig.Parse);
 
     /// <summary>Refuses settings that none of the user's own loss terms would use.</summary>
     /// <param name="asked">The spec before it has got its assembly.</param>

@@ -22,7 +22,7 @@ public static class OwnTrials
         var resolved = NetworkCheck.Resolve(
             ResolvedSpec.Of(OpenFields.FillNew(Spec(generator, discriminator, fields), source: null))
         );
-        return TrainingConfig.Parse(CheckedTrials.Select(resolved).First(), path => path);
+        return TrainingConfig.Parse(CheckedTrials.Select(resolved).First());
     }
 
     /// <summary>Returns a sweep with one trial.</summary>

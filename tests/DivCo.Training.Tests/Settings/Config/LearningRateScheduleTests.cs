@@ -98,6 +98,6 @@ public sealed class LearningRateScheduleTests
             .Of(new SweepSpec { Name = "rates", Trial = TrialSpec.Parser.ParseJson(trial) })
             .Complete;
         Assert.Empty(SweepSpecRules.Check(ResolvedSpec.Of(spec)));
-        return TrainingConfig.Parse(SweepDefaults.Resolve(spec, []), path => path);
+        return TrainingConfig.Parse(SweepDefaults.Resolve(spec, []));
     }
 }

@@ -146,7 +146,7 @@ public sealed class TrainingConfigTests
     {
         var trial = Complete("""{"task": "unpaired"}""");
         TrialSpec.Descriptor.FindFieldByName(field).Accessor.SetValue(trial, "magic");
-        var refusal = Assert.Throws<TrainingConfigException>(() => TrainingConfig.Parse(trial, file => file));
+        var refusal = Assert.Throws<TrainingConfigException>(() => TrainingConfig.Parse(trial));
         Assert.Contains($"trial.{field}: this release doesn't know 'magic'", refusal.Message, StringComparison.Ordinal);
     }
 
@@ -167,7 +167,7 @@ public sealed class TrainingConfigTests
                     var spec = ResolvedSpec.Of(new SweepSpec { Name = "x", Trial = trial }).Complete;
                     if (SweepSpecRules.Check(ResolvedSpec.Of(spec)).Count == 0)
                     {
-                        TrainingConfig.Parse(spec.Trial, file => file);
+                        TrainingConfig.Parse(spec.Trial);
                     }
                 }
             }
@@ -177,7 +177,7 @@ public sealed class TrainingConfigTests
         Assert.Equal(ActivationMemory.OneShard, Choice.Parse<ActivationMemory>(SweepSpecRules.OneShard));
     }
 
-    private static TrainingConfig Parse(string trial) => TrainingConfig.Parse(Complete(trial), file => file);
+    private static TrainingConfig Parse(string trial) => TrainingConfig.Parse(Complete(trial));
 
     private static TrialSpec Complete(string trial)
     {
