@@ -2,7 +2,7 @@
 site_name: DivCo.Cluster
 site_dir: artifacts/site
 use_directory_urls: false
-hooks: [docs/site/pages.py, docs/site/commands.py]
+hooks: [docs/site/pages.py, docs/site/commands.py, docs/site/fields.py]
 extra_css: [docs/site/style.css]
 watch: [README.md, src/python/divco]
 

@@ -27,11 +27,8 @@ public sealed class GeneratedFileTests
     public void The_proto_of_a_trial_is_up_to_date() => Compare("protos/divco_api/v1/trial.proto", Proto());
 
     [Fact]
-    public async Task The_schema_and_the_page_of_fields_are_up_to_date()
-    {
+    public async Task The_schema_is_up_to_date() =>
         Compare("examples/sweep.schema.json", (await Divco.RunAsync("schema")).Out);
-        Compare("docs/fields.md", Page());
-    }
 
     [Fact]
     public void The_messages_of_a_child_are_up_to_date() =>
@@ -147,41 +144,6 @@ public sealed class GeneratedFileTests
         var only = field.When is null ? "" : $"  // Only {field.When.Text}.\n";
         return $"  // {field.Help}\n  // {values}{byDefault}\n{only}";
     }
-
-    private static string Page()
-    {
-        var page = new StringBuilder(
-            """
-            # All fields of a sweep file
-
-            `tests/generate` writes this page from the declarations in the code; `divco explain FIELD` says the same. Paths are those below `spec`.
-            Any field below `trial` may stand in `parameters` instead, by its path there (`tau`, `model.width`), to be searched.
-            A trial with [its own loop](loops.md) has only some of them.
-
-            """
-        );
-        var heading = "";
-        foreach (var field in SweepFields.All)
-        {
-            if (Heading(field) is var next && next != heading)
-            {
-                heading = next;
-                page.Append($"\n## {heading}\n\n| field | values | default | what it is |\n|---|---|---|---|\n");
-            }
-
-            var only = field.When is null ? "" : $" Only {field.When.Text}.";
-            page.Append(
-                $"| `{field.Path}` | {field.Rule.Allowed} | {field.Default?.Text ?? ""} | {field.Help}{only} |\n"
-            );
-        }
-
-        return page.ToString();
-    }
-
-    private static string Heading(SpecField field) =>
-        field.Path.StartsWith("trial.", StringComparison.Ordinal) ? "The trial"
-        : field.Path.StartsWith("parameters.", StringComparison.Ordinal) ? "A searched parameter"
-        : "The sweep";
 
     private sealed record ProtoField(string Type, string Name, string Comment);
 }

@@ -95,6 +95,22 @@ def is_documented(name, page):
     return f'id="{name}"' in page or f">{attribute}<" in text_of_owner
 
 
+def test_the_reference_has_every_field(site):
+    page = (site / "docs/fields.html").read_text()
+    schema = json.loads((REPOSITORY / "examples/sweep.schema.json").read_text())
+    fields = list(list_fields(schema["properties"]["spec"]["properties"]["trial"], "trial"))
+    assert "trial.optimizer.lr" in fields
+    assert [field for field in fields if f"<td><code>{field}</code></td>" not in page] == []
+
+
+def list_fields(schema, path):
+    if "properties" in schema:
+        for name, inner in schema["properties"].items():
+            yield from list_fields(inner, f"{path}.{name}")
+    elif "description" in schema:
+        yield path
+
+
 def test_the_reference_has_every_command_with_its_options(site):
     page = (site / "docs/commands.html").read_text()
     sections = dict(section.split('"', 1) for section in page.split('<h3 id="divco-')[1:])
