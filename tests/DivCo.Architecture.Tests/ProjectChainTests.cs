@@ -4,7 +4,7 @@ using System.Xml.Linq;
 
 namespace DivCo.Architecture.Tests;
 
-/// <summary>The references between projects, and their picture in docs/architecture.md.</summary>
+/// <summary>The references between projects, and their picture in ARCHITECTURE.md.</summary>
 public sealed partial class ProjectChainTests
 {
     private static readonly Dictionary<string, string[]> _references = new()
@@ -44,7 +44,7 @@ public sealed partial class ProjectChainTests
     [Fact]
     public void The_picture_shows_these_references()
     {
-        var page = File.ReadAllText(Repository.PathOf("docs/architecture.md"));
+        var page = File.ReadAllText(Repository.PathOf("ARCHITECTURE.md"));
         var picture = page[page.IndexOf("## The projects", StringComparison.Ordinal)..].Split("```")[1];
         Assert.Equal(Arrows, Arrow().Matches(picture).Select(arrow => arrow.Value).Order());
     }

@@ -2,7 +2,7 @@ namespace DivCo.Tasks.Kernels;
 
 /// <summary>
 /// Computes a convolution, its transpose and the gradient of its weights. Block by block, it lifts the given tensors to points, multiplies a pair of
-/// matrices for each point, and lowers the products. docs/architecture.md has the mathematics.
+/// matrices for each point, and lowers the products. ARCHITECTURE.md has the mathematics.
 /// </summary>
 internal static unsafe class TiledConvolution<T>
     where T : unmanaged, ILanes<T>

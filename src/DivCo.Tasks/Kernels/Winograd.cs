@@ -4,7 +4,7 @@ using static System.Runtime.CompilerServices.MethodImplOptions;
 namespace DivCo.Tasks.Kernels;
 
 /// <summary>
-/// The transforms of images, maps and weights that turn a convolution along one axis into products of points. docs/architecture.md has their matrices.
+/// The transforms of images, maps and weights that turn a convolution along one axis into products of points. ARCHITECTURE.md has their matrices.
 /// </summary>
 internal sealed record Winograd<T>(Transform Images, Transform Maps, Transform Weights)
     where T : unmanaged, ILanes<T>

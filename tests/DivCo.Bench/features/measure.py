@@ -1,7 +1,7 @@
 """Times divco's features beside what you would do without divco. Prints a table in Markdown.
 
 A time is the processor time of all processes, unless its row says "elapsed". Use an idle machine, and the package
-that pip has installed, because its program is precompiled. docs/benchmarks.md explains the rows.
+that pip has installed, because its program is precompiled. ../README.md explains the rows.
 """
 
 import argparse

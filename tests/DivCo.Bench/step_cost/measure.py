@@ -1,7 +1,7 @@
 """Measures what divco adds to the steps of a loop, beside the plain script or DDP. Prints tables in Markdown.
 
 It needs no GPU, but a DIVCO_TEST_CUDA_PYTHON that has Lightning.
-docs/benchmarks.md explains the figures.
+../README.md explains the figures.
 """
 
 import argparse

@@ -5,7 +5,7 @@ using DivCo.Sweeps.Search;
 namespace DivCo.Sweeps.Tests.Search;
 
 /// <summary>
-/// Generator for the table in docs/quality.md, which compares every search method with Optuna on every
+/// Generator for the table in this folder's README, which compares every search method with Optuna on every
 /// problem. A row takes a minute or two. Existing rows stay as they are. To measure a row again, delete it first.
 /// </summary>
 public sealed class SearchTableTests
@@ -35,7 +35,7 @@ public sealed class SearchTableTests
     [Fact(Explicit = true)]
     public async Task The_page_has_the_figures_of_every_method()
     {
-        var page = Path.Combine(Repository(), "docs", "quality.md");
+        var page = FindPage();
         foreach (var problem in SearchProblem.All)
         {
             var text = await File.ReadAllTextAsync(page, TestContext.Current.CancellationToken);
@@ -80,6 +80,6 @@ public sealed class SearchTableTests
     private static string Show(double regret) =>
         regret.ToString(Math.Abs(regret) >= 0.1 ? "0.00" : "G2", CultureInfo.InvariantCulture);
 
-    private static string Repository([CallerFilePath] string path = "") =>
-        Path.GetFullPath(Path.Combine(Path.GetDirectoryName(path)!, "..", "..", ".."));
+    private static string FindPage([CallerFilePath] string path = "") =>
+        Path.Combine(Path.GetDirectoryName(path)!, "README.md");
 }

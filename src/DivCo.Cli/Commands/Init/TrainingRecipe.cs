@@ -2,7 +2,7 @@ using DivCo.Sweeps.Settings;
 
 namespace DivCo.Cli.Commands;
 
-/// <summary>The networks and losses that <c>divco init</c> writes. docs/quality.md has the sweeps that they come from.</summary>
+/// <summary>The networks and losses that <c>divco init</c> writes. docs/scripts/README.md has the sweeps that they come from.</summary>
 /// <param name="Architecture">Null if the task has no choice.</param>
 /// <param name="Optimizer">The fields of <c>optimizer</c>.</param>
 /// <param name="Losses">Further lines of the trial, each with its comment.</param>

@@ -33,7 +33,7 @@ public sealed class ImageDistanceTests
     public void Photos_of_other_shapes(string task, int channels, int height, int width) =>
         Check(new Photos(task, channels, new(height, width), count: 80));
 
-    /// <summary>Prints the table of docs/quality.md. DIVCO_DATA needs the folders cifar and facades, each with train and test.</summary>
+    /// <summary>Prints the table of this folder's README. DIVCO_DATA needs the folders cifar and facades, each with train and test.</summary>
     [Theory(Explicit = true)]
     [InlineData(null, Photos.Classes, 1, 32)]
     [InlineData("cifar", Photos.Classes, 3, 32)]
