@@ -45,9 +45,7 @@ class Kind:
 
 def read_call(process: int, streams: list[int]) -> Call:
     folder = pathlib.Path(f"/proc/{process}")
-    arguments, entries = (
-        os.fsdecode((folder / name).read_bytes()).split("\0")[:-1] for name in ("cmdline", "environ")
-    )
+    arguments, entries = (os.fsdecode((folder / name).read_bytes()).split("\0")[:-1] for name in ("cmdline", "environ"))
     inherited = [file.name for file in (folder / "fdinfo").iterdir() if not is_closed_on_exec(file)]
     return Call(
         program=os.readlink(folder / "exe"),
