@@ -18,6 +18,9 @@ internal sealed record ModuleOutline
     /// <summary>Shape of one row of a generator's image, or a discriminator's features.</summary>
     public required long[] RowShape { get; init; }
 
+    /// <inheritdoc cref="Alternating.INetwork.GraphValues"/>
+    public long? GraphValues { get; init; }
+
     /// <inheritdoc cref="Alternating.INetwork.MixesRows"/>
     public required bool MixesRows { get; init; }
 

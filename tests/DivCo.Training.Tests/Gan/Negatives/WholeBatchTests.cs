@@ -47,8 +47,14 @@ public sealed class WholeBatchTests
         task.Begin(0);
         var kind = task.Inputs.Record(() => task.Updates[^1].Forward(0));
         Assert.Equal([0, 8, 16], Enumerable.Range(0, 20).Where(kind.Includes));
-        Assert.Equal(2, KeptGraphs.For(task.Config with { BatchSize = 32 }, weights: 1_000_000).Count(batches: 11));
-        Assert.Equal(11, KeptGraphs.For(task.Config, weights: 10_000).Count(batches: 11));
+        Assert.Equal(2, CountKept(width: 64, batch: 32));
+        Assert.Equal(11, CountKept(width: 4, batch: 4));
+
+        int CountKept(int width, int batch)
+        {
+            var generator = AlternatingNetworks.CreateGenerator(task.Config.Model with { Width = width }, classes: 4);
+            return KeptGraphs.For(task.Config with { BatchSize = batch }, generator).Count(batches: 11);
+        }
     }
 
     [Fact]

@@ -93,7 +93,10 @@ internal sealed class ModuleProbe(ProbedModule module)
         var (values, conditions) = module.CreateInputs(module.Rows);
         Tensor[] results = [];
         Instance.ReplaceBuffers(module.Start);
-        var hasNoise = SeededNoise.IsDrawnBy(() => results = Instance.Call(values.requires_grad_(), conditions));
+        var hasNoise = false;
+        var layerValues = LayerValues.Count(Instance.Module, () =>
+            hasNoise = SeededNoise.IsDrawnBy(() => results = Instance.Call(values.requires_grad_(), conditions))
+        );
         var reached = ListReached(results);
         RequireRegistered();
         RequireRepeatable();
@@ -128,6 +131,7 @@ internal sealed class ModuleProbe(ProbedModule module)
                 )
             ),
             RowShape = results[module.IsGenerator ? 0 : 1].shape[1..],
+            GraphValues = layerValues / module.Rows,
             MixesRows = mixesRows,
             HasNoise = hasNoise || drawsNoise || HasCounter(),
             DrawsAlone = Config.Model.DrawMode == DrawMode.Train || (drawsNoise && weights is not null),

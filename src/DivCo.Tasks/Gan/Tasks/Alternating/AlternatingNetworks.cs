@@ -16,6 +16,9 @@ internal interface INetwork
     /// <summary>True if a row's result depends on the other rows of its call, as with batch norm.</summary>
     bool MixesRows => false;
 
+    /// <summary>The approximate number of values that the graph of a call keeps for each row. Null if they weren't counted.</summary>
+    long? GraphValues => null;
+
     /// <summary>Adds the network's parameters to the state of its task.</summary>
     FlatTensors AllocateParameters(GanTask task) => task.Allocate(Parameters);
 }

@@ -39,10 +39,7 @@ internal sealed class AlternatingTask : GanTask
         _judged = Latents.OnlyJudged();
         NameNetwork(TrainedNetworks.Discriminator, _networks.DiscriminatorParameters);
         Generating = [_networks.GeneratorParameters];
-        KeptGraphs = KeptGraphs.For(
-            config,
-            _networks.Generator.Parameters.Parameters + _networks.Discriminator.Parameters.Parameters
-        );
+        KeptGraphs = KeptGraphs.For(config, _networks.Generator, _networks.Discriminator);
         var batches = Enumerable.Range(0, config.DiscriminatorUpdates);
         if (_networks.TakeWholeBatches)
         {

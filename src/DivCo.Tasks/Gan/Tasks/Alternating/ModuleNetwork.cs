@@ -41,6 +41,8 @@ internal abstract class ModuleNetwork : INetwork, IDisposable
 
     public bool MixesRows => Outline.MixesRows;
 
+    public long? GraphValues => Outline.GraphValues;
+
     public IReadOnlyList<StateDictEntry> StateDict => Outline.StateDict;
 
     public NetworkClass Class => _recipe.Class;

@@ -12,12 +12,14 @@ internal sealed record KeptGraphs(int Every, int Least)
     /// <summary>Graphs with so many values, over all shards, take 64 MiB.</summary>
     private const double SmallValues = 1 << 24;
 
-    /// <param name="weights">Number of weights of both networks.</param>
-    public static KeptGraphs For(TrainingConfig config, long weights)
+    public static KeptGraphs For(TrainingConfig config, params INetwork[] networks)
     {
-        // A convolutional network has a width near the root of its weights, and keeps about so many values for each pixel.
-        var values =
-            (double)config.BatchSize * config.NegativeShards * config.Model.ImageSize.Pixels * Math.Sqrt(weights);
+        var counted = networks.Sum(network => network.GraphValues ?? 0);
+
+        // Assume that the others are ResNets, which keep about the root of their weights for each pixel. A DCGAN keeps a tenth of that.
+        var weights = networks.Where(network => network.GraphValues is null).Sum(one => one.Parameters.Parameters);
+        var assumed = config.Model.ImageSize.Pixels * Math.Sqrt(weights);
+        var values = (counted + assumed) * config.BatchSize * config.NegativeShards;
         return new(config.ContrastEvery, (int)(SmallValues / values));
     }
 
