@@ -557,6 +557,18 @@ class TestRefusals:
         source.rules = 1
         assert stand_in.Trial(source, epochs=EPOCHS).train(9, audits=()).step == 9
 
+    def test_a_hook_that_changes_a_dictionary_in_the_dataset(self, modules):
+        def raise_noise(self):
+            self.trainer.train_dataloader.dataset.options["noise"] = self.current_epoch
+
+        rows = modules.create_examples(20, seed=0)
+        rows.options = {"noise": 0}
+        source = stand_in.imitate_bundle(type("Changed", (modules.Classifier,), {"on_train_epoch_start": raise_noise}))
+        source.data = divco.Data(DataLoader(rows, 4), validation=DataLoader(modules.create_examples(4, seed=1), 4))
+        source.fit = Fit(None, None, {})
+        with pytest.raises(StepError, match=r"changes TensorDataset\.options\.noise"):
+            stand_in.Trial(source, epochs=EPOCHS).train(9, audits=())
+
     def test_a_loader_that_reads_what_on_fit_start_sets(self, modules):
         members = {
             "setup": lambda self, stage: setattr(self, "size", 4),

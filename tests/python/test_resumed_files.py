@@ -392,6 +392,17 @@ class TestRepeatedSetups:
         finish(resume(main))
         assert list(read_tree().values()) == [ROTATED["output/log"]]
 
+    def test_it_draws_the_same_numbers_as_the_first_one_which_has_filled_a_cache_with_some(self):
+        def main():
+            if not os.path.exists("split"):
+                write("split", torch.randperm(4))
+            read("split")
+            noise = torch.rand(1).item()
+            return create_loop(lambda step: append("log", noise))
+
+        finish(resume(main))
+        assert len(set(read("log").split())) == 1
+
     def test_no_command_and_no_output_enters_the_results(self):
         secret = uuid.uuid4().hex
 

@@ -18,7 +18,7 @@ import pytest
 import torch
 from divco._bundle.reads import Reads
 from divco._child.files.trial_files import Seat, TrialFiles
-from divco._child.process import scratch
+from divco._child.process import scratch, user_warnings
 from divco._core.errors import StepError
 from stand_in import imitate_bundle
 
@@ -212,6 +212,40 @@ def test_a_setup_that_deletes_a_sweep_is_refused_and_the_sweep_stays(use, delete
         delete()
     files.close()
     assert weights.stat().st_size == 2 << 20
+
+
+@pytest.mark.parametrize("use", ["trial", "check"])
+def test_a_setup_finds_the_results_folder_as_it_would_be_without_divco(use):
+    for folder in ("results/.divco", "results/sweep"):
+        os.makedirs(folder)
+    pathlib.Path("results/sweep/spec.yaml").touch()
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), "results", use, [], None, Seat(0, None))
+    with files.setting_up():
+        assert (os.path.exists("results"), os.listdir()) == (False, [])
+        os.mkdir("results")
+        assert (os.path.exists("results"), os.listdir("results")) == (True, [])
+        os.mkdir("results/000")
+        assert [path.name for path in pathlib.Path("results").glob("*")] == ["000"]
+        assert os.path.exists("results/sweep/spec.yaml")
+
+
+def test_a_setup_that_would_move_the_results_is_refused(saved):
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), "output", "trial", [], None, Seat(0, None))
+    with pytest.raises(StepError, match="moves or deletes output,"), files.setting_up():
+        os.rename("output", "archived")
+
+
+@pytest.mark.parametrize("has_own_generator", [False, True])
+def test_a_check_warns_of_a_cache_whose_filling_uses_up_random_numbers(has_own_generator):
+    user_warnings.take()
+    files = create_files("check")
+    with files.setting_up():
+        if not os.path.exists("split.pt"):
+            torch.save(torch.randperm(4, generator=torch.Generator() if has_own_generator else None), "split.pt")
+        torch.load("split.pt")
+    files.close()
+    assert ["split.pt" in warning for warning in user_warnings.take()] == [True] * (not has_own_generator)
+    assert os.listdir() == ["split.pt"]
 
 
 def test_what_a_server_writes_while_a_program_runs_is_not_undone():

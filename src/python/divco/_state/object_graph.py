@@ -383,6 +383,9 @@ class Snapshot:
         if value is not ABSENT or key in copy.read():
             copy.write(key, value)
 
+    def forget(self, holder: object) -> None:
+        self._copies.pop(id(holder), None)
+
     def list_arrays(self) -> list[object]:
         """Returns the tensors and arrays of which it has a copy."""
         return [change.holder for change in self._arrays]

@@ -15,7 +15,6 @@ from torch import nn
 from torch.utils.data import DataLoader, IterableDataset
 
 from divco._bundle import environment
-from divco._child.data.changed_data import ChangedData
 from divco._child.data.source import Source
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
@@ -78,9 +77,9 @@ class DataObjects:
         self._datasets = self._watch([value for _, value in inside])
         self.unshared = {id(value) for value in reached} - of_step.keys()
         """The ids of the data's own objects and of the Datasets."""
-        watched = [*datasets, *objects.list_iterables(source.sampler)] if self._is_named else []
-        self.changes = ChangedData(watched, set(map(id, self._shared))) if watched else None
-        """None if the step can't reach the data."""
+        self.shared = set(map(id, self._shared))
+        self.reachable = [*_list_datasets(source), *objects.list_iterables(source.sampler)] if self._is_named else []
+        """The Datasets and the samplers. Empty if the step can't reach the data."""
 
     def capture(self) -> Saved:
         """Returns a copy of the changes in the data's own objects. It leaves out what isn't data, such as a file."""

@@ -48,7 +48,7 @@ class LengthCalls:
             return []
         loaders = feed.source.list_loaders()
         parts = [part for loader in loaders for part in objects.list_loader_parts(loader) if hasattr(part, "__len__")]
-        if feed.objects.changes or any(id(part) not in feed.objects.unshared for part in parts):
+        if feed.objects.reachable or any(id(part) not in feed.objects.unshared for part in parts):
             self._forbidden = parts  # otherwise, no step can reach them
         reasons = [*self._list_calls(loaders), *_list_counts(module, feed.plan)]
         return [self._explain(reason) for reason in reasons[:1]]

@@ -5,6 +5,7 @@ import builtins
 import codecs
 import concurrent.futures
 import contextlib
+import errno
 import functools
 import glob
 import io
@@ -212,6 +213,11 @@ def _use_path(
     change: Change | None, current: Scope, function: Function, /, path: Any, *more: Any, **options: Any
 ) -> Any:
     name = function.__name__
+    if name in ("mkdir", "stat") and _is_unused_results(current, path):
+        if name == "stat":
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
+        current.journal.store.has_made_results = True
+        return None
     follows = options.get("follow_symlinks", name in _FOLLOWING_LINKS)
     place = _divert(current, path, None, options.get("dir_fd"), follows) if current.view else path
     if change and current.view is not None:
@@ -228,6 +234,13 @@ def _use_path(
         if change is None:
             current.note_missing(path)
         raise
+
+
+def _is_unused_results(current: Scope, path: Any) -> bool:
+    if os.path.basename(current.journal.store.results or "") not in str(path):  # much faster than resolving it
+        return False
+    with pausing():
+        return current.lacks(paths.resolve(path, follows=False))
 
 
 def _link(current: Scope, function: Function, /, src: Any, dst: Any, *more: Any, **options: Any) -> None:
@@ -249,6 +262,9 @@ def _rename(current: Scope, function: Function, /, src: Any, dst: Any, **options
             if any(paths.is_users(one, current.project) and not current.is_real(one) for one in (source, target)):
                 current.move_in_view(view, source, target)
                 return
+    if current.journal.store.hides_sweeps and not options:
+        with pausing():
+            current.journal.store.check_removal(paths.resolve(src, follows=False), os.fsdecode(src))
     function(src, dst, **options)
 
 
@@ -260,22 +276,21 @@ def _remove_tree(current: Scope, function: Function, /, path: Any, *more: Any, *
         if current.view is not None and is_protected and paths.is_folder(current.find(folder)):
             current.view.hide(folder)
             return
-        store = current.journal.store
-        if folder and store.results and (paths.is_within(store.results, folder) or store.find_sweep(folder) == folder):
-            raise store.explain_deletion(os.fsdecode(path))
+        current.journal.store.check_removal(folder, os.fsdecode(path))
     function(path, *more, **options)
 
 
 def _list_folder(current: Scope, function: Function, /, path: Any = None) -> Any:
-    """Also hides the store."""
+    """Also hides divco's own files."""
     with pausing():
         folder = os.readlink(f"/proc/self/fd/{path}") if isinstance(path, int) else paths.resolve(path or ".")
         current.note_read(folder)
-        view = current.view if current.view and current.view.alters(folder) else None
-        if view is not None or os.path.dirname(current.journal.store.folder) == folder:
+        store = current.journal.store
+        has_divcos = any(folder in (own, os.path.dirname(own)) for own in (store.folder, store.results) if own)
+        if has_divcos or (current.view and current.view.alters(folder)):
             given = "" if isinstance(path, int) else os.fspath(path or ".")
             spell: Function = os.fsencode if isinstance(given, bytes) else str
-            names = [name for name in (view.list_names(folder) if view else os.listdir(folder)) if name != paths.STORE]
+            names = current.list_names(folder)
             if function.__name__ == "listdir":
                 return list(map(spell, names))
             places = {os.path.join(given, spell(name)): current.find(f"{folder}/{name}") for name in names}

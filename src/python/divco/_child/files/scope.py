@@ -113,6 +113,19 @@ class Scope:
         tail = self.tails.get(place)
         return tail.place if tail and tail.is_whole else place
 
+    def list_names(self, folder: str) -> list[str]:
+        """Returns what the user's code finds in a folder."""
+        names = self.view.list_names(folder) if self.view else os.listdir(folder)
+        listed = {name: os.path.join(folder, name) for name in names}
+        return [name for name, path in listed.items() if not (self.journal.store.is_divcos(path) or self.lacks(path))]
+
+    def lacks(self, path: str) -> bool:
+        """Returns True for the results folder, as long as only divco uses it."""
+        store = self.journal.store
+        if path != store.results or not store.hides_sweeps or store.has_made_results:
+            return False
+        return os.path.isdir(self.find(path)) and not paths.is_within(self.project, path) and not self.list_names(path)
+
     def follow(self, path: str) -> str:
         """Returns the path to which a link leads, which may only exist in the view."""
         for _ in range(_MOST_LINKS):

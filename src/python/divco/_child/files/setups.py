@@ -17,9 +17,16 @@ from divco._child.files.journal import Change, Journal
 from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Scope
 from divco._child.files.view import View
+from divco._child.process import user_warnings
+from divco._child.training.generators import Generators
 from divco._core.audit_events import pausing
 
 _MOST_ORDERED_PATHS = 256
+_MOST_STAMPED_PATHS = 1000
+_RANDOM_CACHE = (
+    "has drawn random numbers while it filled the cache {}. All trials find that cache, so they equal a later run of "
+    "your script, and not its first one; to make those equal, give these draws a generator of their own"
+)
 _PASSING_MODULES = ("divco", "genericpath", "pathlib")
 _PREPARING_MODULES = ("os", "shutil", "posixpath", "importlib", "linecache")
 """These look for a path that they are about to create anyway, or that is no output."""
@@ -49,7 +56,8 @@ class Setup(Scope):
         self.variables: list[names.Variable] = []
         self._shard = shard
         self._rivals = rivals
-        self._sought: set[str] = set()
+        self._sought: dict[str, int | None] = {}
+        """The missing paths, each with the stamp of the random generators at that time."""
         self._of_programs: set[str] = set()
         self._answers: dict[str, Any] = {}
         self._calls: collections.Counter[str] = collections.Counter()
@@ -85,15 +93,19 @@ class Setup(Scope):
             frame = frame.f_back
         if package not in _PREPARING_MODULES:
             with pausing():
-                self._sought.add(paths.resolve(file))
+                self._seek(paths.resolve(file))
 
     def note_read(self, file: Any) -> None:
         path = paths.resolve(file)
         if not os.path.lexists(self.find(path)):
-            self._sought.add(path)
+            self._seek(path)
             return
         new = [one for one in paths.list_upwards(path) if one in self.created]
         if new and new[-1] not in self.caches and paths.is_below_any(path, self._sought):
+            if self.is_strict and not self.is_visit and self._has_drawn(path):
+                if self.view is None or self.earlier:
+                    return  # as an output, it's missing in each repeated setup too, which so draws the same numbers
+                user_warnings.add(_RANDOM_CACHE.format(os.path.relpath(path, self.project)))
             self.caches.add(cache := new[-1])
             self.journal.release(lambda entry: paths.is_within(entry.path, cache))
             for inner in [one for one in self.get_pending() if paths.is_within(one, cache)]:
@@ -167,6 +179,15 @@ class Setup(Scope):
         links = [self._link(new, old) for new, old in sorted(self._pairs.items()) if os.path.lexists(old)]
         self.journal.release(lambda entry: not any(paths.is_within(link, entry.path) for link in links))
 
+    def _seek(self, path: str) -> None:
+        if path not in self._sought:
+            self._sought[path] = _stamp_generators() if len(self._sought) < _MOST_STAMPED_PATHS else None
+
+    def _has_drawn(self, path: str) -> bool:
+        """Returns True if the setup has drawn random numbers since it has missed a file, or else its folder."""
+        then = next(self._sought[one] for one in paths.list_upwards(path) if one in self._sought)
+        return os.path.isfile(self.find(path)) and then not in (None, _stamp_generators())
+
     def _link(self, new: str, old: str) -> str:
         """Returns the path of a link for all that still has the new name, such as a number or a library's object."""
         link = paths.resolve(new, follows=False)  # its folder may have become a link too
@@ -189,6 +210,10 @@ class Setup(Scope):
     def _name_call(self, place: str) -> str:
         """The command itself may have a secret."""
         return f"shard {self._shard}, lines {place}, call {self._calls[place]}"
+
+
+def _stamp_generators() -> int:
+    return hash(tuple(Generators.find().read().values()))
 
 
 def _list_outputs(ledger: Ledger, shard: int) -> list[str]:

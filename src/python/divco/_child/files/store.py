@@ -18,16 +18,25 @@ from divco._core.errors import StepError
 SHARED = "shared"
 """The writer of a log or a folder that several trials use, or that was there before them."""
 
+_KEPT = "divco-kept-"
+_OF_DIVCO = (".deleting-", ".divco", ".feature-nets", ".uploads", "_simulated", _KEPT)  # see ResultsLayout.cs
 _LOCK_SECONDS = 5
 _WRITERS = "writers"
 
 
 class Store:
-    """Also knows which trial has written each path last, for the sweeps of all results folders."""
+    """Also knows which trial has written each path last, for the sweeps of all results folders.
+
+    Attributes:
+        hides_sweeps: True if the user's code finds the results folder as it would be without divco.
+        has_made_results: True once that code has tried to create the folder.
+    """
 
     def __init__(self, project: str, results: str | None):
         self.project = project
         self.results = results and os.path.realpath(results)
+        self.hides_sweeps = False
+        self.has_made_results = False
         self._base = project if _can_hold_store(project) else os.path.realpath(os.path.expanduser("~"))
         self.folder = f"{self._base}/{paths.STORE}"
 
@@ -45,10 +54,22 @@ class Store:
         name = path.removeprefix(f"{self.results}/").partition("/")[0]
         return f"{self.results}/{name}" if os.path.exists(f"{self.results}/{name}/spec.yaml") else ""
 
+    def is_divcos(self, path: str) -> bool:
+        """Returns True for an entry of a folder that the user's code mustn't see."""
+        folder, name = os.path.split(path)
+        if folder != self.results or not self.hides_sweeps:
+            return name == paths.STORE
+        return name.startswith(_OF_DIVCO) or bool(self.find_sweep(path))
+
+    def check_removal(self, path: str, name: str) -> None:
+        """Raises StepError for a sweep, and for a folder around the results."""
+        if path and self.results and (paths.is_within(self.results, path) or self.find_sweep(path) == path):
+            raise self.explain_deletion(name)
+
     def explain_deletion(self, path: str) -> StepError:
         """Returns the error for code that deletes a sweep, or a folder around the results."""
         return StepError(
-            f"your code deletes {path}, but divco keeps its sweeps in {self.results}; "
+            f"your code moves or deletes {path}, but divco keeps its sweeps in {self.results}; "
             'give your code another folder, or give divco one, as in results="sweeps"'
         )
 
@@ -93,7 +114,7 @@ class Store:
         """Saves a file that is in an undo's way, and that somebody else may have written. Tells the user its place."""
         can_use_results = self.results and os.access(self.results, os.W_OK)
         parent = self.results if can_use_results else self._base
-        folder = tempfile.mkdtemp(prefix=f"divco-kept-{time.strftime('%Y%m%d')}-", dir=parent)
+        folder = tempfile.mkdtemp(prefix=f"{_KEPT}{time.strftime('%Y%m%d')}-", dir=parent)
         place = f"{folder}/{os.path.basename(path)}"
         if is_moved:
             shutil.move(path, place)

@@ -78,6 +78,7 @@ class TrialFiles:
         self._store = Store(
             os.path.realpath(source.reads.project), os.path.dirname(results) if folder and results else results
         )
+        self._store.hides_sweeps = source.rules > 1
         self._steps = self._create_steps(folder, seat.token or uuid.uuid4().hex)
         with pausing():
             delete_abandoned(self._store)
@@ -185,6 +186,7 @@ class TrialFiles:
             for module in filter(sys.modules.__contains__, _EVENT_WRITERS):
                 stack.enter_context(Replacing(sys.modules[module].FileWriter, add_event=lambda *_, **__: None))
             stack.enter_context(wandb_logs.muting())
+            stack.enter_context(Replacing(self._store, has_made_results=self._store.has_made_results))
             has_failed = True
             try:
                 with scope.entering(call):

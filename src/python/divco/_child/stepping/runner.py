@@ -8,6 +8,7 @@ from typing import Any
 import torch
 
 from divco._child.data.batch_values import move_batch
+from divco._child.data.changed_data import ChangedData
 from divco._child.data.cursor import Taken
 from divco._child.data.feed import Feed
 from divco._child.process import interruption
@@ -41,7 +42,7 @@ class Runner:
         common: The result of `take_first_weights`.
         check_inputs: Raises StepError if the training has changed a value that the data read.
         noting_reads, refusing_lengths: Surround the body and the validation.
-        is_strict: False to let a loop change its Dataset.
+        changes: None to let a loop change its Dataset.
     """
 
     step: Step
@@ -56,12 +57,11 @@ class Runner:
     validation: Validation
     noting_reads: Callable[[], contextlib.AbstractContextManager[None]]
     refusing_lengths: Callable[[], contextlib.AbstractContextManager[None]]
-    is_strict: bool
+    changes: ChangedData | None
 
     def __post_init__(self) -> None:
         self.recent = RecentBatches(self.feed)
         self._fixed_sampler = FixedData(self.feed.source.sampler, may_read=True)
-        self._changes = self.feed.objects.changes if self.is_strict else None
         self._calls = StepCalls(self.step, self.optimizers)
         for entry in self.optimizers.entries:
             if entry.is_schedule_free and not self.step.split.pieces.keys().isdisjoint(entry.weights):
@@ -146,7 +146,7 @@ class Runner:
             self._broadcast.end_validation()
 
     def _refusing_changes(self, code: str, is_thorough: bool) -> contextlib.AbstractContextManager[None]:
-        return self._changes.refusing(code, is_thorough) if self._changes else NOTHING
+        return self.changes.refusing(code, is_thorough) if self.changes else NOTHING
 
     def _call_body(self, batch: Any, position: Mapping[str, int], on_step: OnStep) -> Curves:
         is_split = bool(self.step.split)
