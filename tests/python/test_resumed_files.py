@@ -5,6 +5,7 @@ import contextlib
 import csv
 import glob
 import json
+import logging
 import os
 import pathlib
 import shutil
@@ -20,7 +21,7 @@ import pytest
 import torch
 import workspace
 from divco._child.worker import Worker
-from divco._client.local_worker import preserve_process
+from divco._client.local_worker import LocalWorker, preserve_process
 from divco._core.errors import StepError
 from forked_shards import Shard, run_shards
 from stand_in import Trial, imitate_bundle, read_ledgers
@@ -247,6 +248,38 @@ class TestResuming:
         finish(start(lambda: create_loop(body)).load(3, checkpoint))
         assert read("log") == ROTATED["output/log"]
 
+    def test_the_oldest_file_by_its_ctime_stays_the_oldest(self):
+        def body(step):
+            time.sleep(0.01)  # file times are coarse
+            write(f"output/{step}", step)
+            for path in sorted(glob.glob("output/*"), key=os.path.getctime)[:-3]:
+                os.remove(path)
+
+        os.mkdir("output")
+        trial = start(lambda: create_loop(body)).train(4, audits=())
+        trial.audit()
+        trial.save()
+        finish(trial, steps=5)
+        assert sorted(read_tree().values()) == ["2", "3", "4"]
+
+    @pytest.mark.long
+    @pytest.mark.needs("tensorboard")
+    def test_tensorboard_gets_each_step_once(self):
+        from torch.utils.tensorboard import SummaryWriter
+
+        writers = []
+
+        def main():
+            writers.append(writer := SummaryWriter("output", filename_suffix=str(len(writers))))
+            return create_loop(lambda step: writer.add_scalar(f"step{step}", 1, step))
+
+        checkpoint = interrupt(main)
+        writers[0].close()
+        finish(start(main).load(3, checkpoint))
+        writers[1].close()
+        events = b"".join(path.read_bytes() for path in pathlib.Path("output").iterdir())
+        assert [events.count(b"step%d" % step) for step in range(8)] == [1] * 8
+
     def test_a_log_may_be_synced_and_opened_again(self):
         def main():
             log = open("log", "w")  # noqa: SIM115
@@ -403,6 +436,26 @@ class TestRepeatedSetups:
         finish(resume(main))
         assert len(set(read("log").split())) == 1
 
+    def test_it_may_enter_its_dated_folder_and_lock_a_file_there(self):
+        project = os.getcwd()
+
+        def main():
+            folder = f"output/{time.time_ns()}"
+            os.makedirs(folder)
+            write(f"{folder}/run.lock", "")
+            os.chdir(folder)
+            append("log", "header")
+            return create_loop(lambda step: append("log", step))
+
+        checkpoint = interrupt(main)
+        os.chdir(project)
+        finish(start(main).load(3, checkpoint))
+        os.chdir(project)
+        visit(main)
+        os.chdir(project)
+        [folder] = glob.glob("output/*")
+        assert read(f"{folder}/log") == "header " + ROTATED["output/log"]
+
     def test_no_command_and_no_output_enters_the_results(self):
         secret = uuid.uuid4().hex
 
@@ -427,6 +480,24 @@ class TestRepeatedSetups:
         before = atexit._ncallbacks()
         visit(main)
         assert atexit._ncallbacks() == before
+
+
+def test_a_loaded_setup_adds_no_line_to_a_log_of_the_caller(monkeypatch):
+    logger = logging.getLogger("training")
+    monkeypatch.setattr(logger, "handlers", [logging.FileHandler("log")])
+
+    def main():
+        logger.warning("setup")
+        return create_loop(str)
+
+    class Visit(Trial):
+        def create_worker(self):
+            return LocalWorker()
+
+    Visit(main).worker.cleanup.close()
+    logger.warning("caller")
+    logger.handlers[0].close()
+    assert read("log") == "caller\n"
 
 
 def test_a_loaded_setup_keeps_its_wrapper_of_stdout_which_would_close_the_real_one():

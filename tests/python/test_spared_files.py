@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import threading
 
+import markers
 import numpy as np
 import pytest
 import torch
@@ -214,12 +215,12 @@ def test_a_setup_that_deletes_a_sweep_is_refused_and_the_sweep_stays(use, delete
     assert weights.stat().st_size == 2 << 20
 
 
-@pytest.mark.parametrize("use", ["trial", "check"])
-def test_a_setup_finds_the_results_folder_as_it_would_be_without_divco(use):
+@pytest.mark.parametrize(("use", "given"), [("trial", "results"), ("check", "results"), ("visit", "results/sweep")])
+def test_a_setup_finds_the_results_folder_as_it_would_be_without_divco(use, given):
     for folder in ("results/.divco", "results/sweep"):
         os.makedirs(folder)
     pathlib.Path("results/sweep/spec.yaml").touch()
-    files = TrialFiles(imitate_bundle(torch.nn.Identity), "results", use, [], None, Seat(0, None))
+    files = TrialFiles(imitate_bundle(torch.nn.Identity), given, use, [], None, Seat(0, None))
     with files.setting_up():
         assert (os.path.exists("results"), os.listdir()) == (False, [])
         os.mkdir("results")
@@ -246,6 +247,16 @@ def test_a_check_warns_of_a_cache_whose_filling_uses_up_random_numbers(has_own_g
     files.close()
     assert ["split.pt" in warning for warning in user_warnings.take()] == [True] * (not has_own_generator)
     assert os.listdir() == ["split.pt"]
+
+
+def test_a_check_leaves_nothing_of_a_new_folder_that_its_dataloader_workers_have_filled():
+    files = create_files("check")
+    with files.setting_up():
+        os.mkdir("features")
+    files.finish_setup(torch.nn.Identity())
+    markers.append("features/0", "example")
+    files.close()
+    assert os.listdir() == []
 
 
 def test_what_a_server_writes_while_a_program_runs_is_not_undone():

@@ -11,16 +11,19 @@ _STYLES = {logging.StrFormatStyle: "{", logging.StringTemplateStyle: "$"}
 
 def share() -> dict[str, Any]:
     """Describes this process's log files for `attach`, and makes it append to them. Empty if it has none."""
-    named = [one for one in logging.root.manager.loggerDict.values() if isinstance(one, logging.Logger)]
-    loggers = {"": logging.root} | {logger.name: logger for logger in named}
-    files = [
-        _share_file(name, handler)
-        for name, logger in loggers.items()
+    files = [_share_file(name, handler) for name, handler in list_handlers()]
+    levels = {name: logger.level for name, logger in _list_loggers().items() if logger.level}
+    return {"files": files, "levels": levels} if files else {}
+
+
+def list_handlers() -> list[tuple[str, logging.FileHandler]]:
+    """Returns those that write files, with the names of their loggers."""
+    return [
+        (name, handler)
+        for name, logger in _list_loggers().items()
         for handler in logger.handlers
         if isinstance(handler, logging.FileHandler) and not handler.baseFilename.startswith("/dev/")
     ]
-    levels = {name: logger.level for name, logger in loggers.items() if logger.level}
-    return {"files": files, "levels": levels} if files else {}
 
 
 def attach(shared: dict[str, Any]) -> None:
@@ -36,6 +39,11 @@ def attach(shared: dict[str, Any]) -> None:
                 text, date, style = file["format"]
                 handler.setFormatter(logging.Formatter(text, date, style, validate=False))
                 logger.addHandler(handler)
+
+
+def _list_loggers() -> dict[str, logging.Logger]:
+    named = [one for one in logging.root.manager.loggerDict.values() if isinstance(one, logging.Logger)]
+    return {"": logging.root} | {logger.name: logger for logger in named}
 
 
 def _share_file(logger: str, handler: logging.FileHandler) -> dict[str, Any]:

@@ -14,8 +14,8 @@ from unittest import mock
 import torch
 import torch._dynamo
 
-from divco._bundle import bundle, stored_files
-from divco._child.files import hooks
+from divco._bundle import bundle, log_files, stored_files
+from divco._child.files import hooks, scope
 from divco._child.process.device import Device
 from divco._child.training.exchange import process_group
 from divco._child.training.generators import Generators
@@ -79,14 +79,21 @@ def manual_seed(seed: int) -> None:
 
 @contextlib.contextmanager
 def _imitate_child(device: str) -> Iterator[None]:
-    """Hides the caller's switches, modes and command line, which would change what a constructor builds."""
+    """Hides the caller's switches, modes and command line, which would change what a setup builds, and its logs."""
     switches.write(switches.DEFAULTS)
     with contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.object(sys, "argv", sys.argv[:1]))
         stack.enter_context(torch.inference_mode(False))
         stack.enter_context(torch.autocast(device, enabled=False))
         stack.enter_context(placement.keep_visible_gpus())
+        for _, handler in log_files.list_handlers():
+            handler.addFilter(_is_of_caller)
+            stack.callback(handler.removeFilter, _is_of_caller)
         yield
+
+
+def _is_of_caller(_: logging.LogRecord) -> bool:
+    return scope.find_current() is None
 
 
 def _hide_classes() -> contextlib.AbstractContextManager[Any]:

@@ -75,7 +75,9 @@ class ChangedData:
         if owner is not None and is_of_library(type(owner)) and not any(owner is part for part in self._parts):
             skipped += (dict, set)
         parts = object_graph.list_parts(path, value)
-        return [(name, one) for name, one in parts if id(one) not in self._shared and not issubclass(type(one), skipped)]
+        return [
+            (name, one) for name, one in parts if id(one) not in self._shared and not issubclass(type(one), skipped)
+        ]
 
     def _list_changes(self, is_thorough: bool) -> list[Change]:
         return list(filter(self._is_forbidden, self._watches[is_thorough].list_changes()))

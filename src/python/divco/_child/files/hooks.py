@@ -13,6 +13,7 @@ import os
 import pathlib
 import posix
 import shutil
+import stat
 import subprocess
 import threading
 from collections.abc import Callable
@@ -64,6 +65,7 @@ def install() -> None:
         **dict.fromkeys(("link", "symlink"), _link),
         **dict.fromkeys(("rename", "replace"), _rename),
         **dict.fromkeys(("listdir", "scandir"), _list_folder),
+        "chdir": _enter_folder,
         "open": _open_descriptor,
         "system": activities.run_program,
     }
@@ -144,9 +146,10 @@ def _divert(current: Scope, file: Any, change: Change | None, folder: int | None
     with pausing():
         named = paths.resolve(file, folder, follows=False)
         path = current.follow(named) if follows else named
-        if not path or (change and not paths.is_users(path, current.project)):
+        is_other = change and not paths.is_users(path, current.project)  # such as a lock
+        if not path or (is_other and os.path.isdir(os.path.dirname(path))):
             return file
-        place = current.locate(path, change) if change else current.find(path)
+        place = current.locate(path, change) if change and not is_other else current.find(path)
     if place == named:
         return file
     return os.fsencode(place) if isinstance(file, bytes) else place
@@ -229,11 +232,20 @@ def _use_path(
         if is_possible:
             place = _divert(current, path, change, options.get("dir_fd"), follows)
     try:
-        return function(place, *more, **options)
+        result = function(place, *more, **options)
     except FileNotFoundError:
         if change is None:
             current.note_missing(path)
         raise
+    is_altered = isinstance(result, os.stat_result) and result.st_ctime_ns != result.st_mtime_ns
+    return _date_by_write(result) if is_altered and current.is_output(path) else result
+
+
+def _date_by_write(status: Any) -> os.stat_result:
+    """Replaces the ctime, by which loops sort their checkpoints. Each undo changes it, and nothing can set it back."""
+    _, (fields, others) = status.__reduce__()
+    times = {"st_ctime": status.st_mtime, "st_ctime_ns": status.st_mtime_ns}
+    return os.stat_result((*fields[: stat.ST_CTIME], fields[stat.ST_MTIME]), others | times)
 
 
 def _is_unused_results(current: Scope, path: Any) -> bool:
@@ -241,6 +253,17 @@ def _is_unused_results(current: Scope, path: Any) -> bool:
         return False
     with pausing():
         return current.lacks(paths.resolve(path, follows=False))
+
+
+def _enter_folder(current: Scope, function: Function, /, path: Any) -> None:
+    """A folder that only a view has gets an empty real one, because relative names start there."""
+    with pausing():
+        folder = paths.resolve(path)
+        for missing in reversed(list(paths.list_upwards(folder))) if os.path.isdir(current.find(folder)) else ():
+            if not os.path.lexists(missing):
+                os.mkdir(missing)
+                current.journal.adopt(missing)
+    function(path)
 
 
 def _link(current: Scope, function: Function, /, src: Any, dst: Any, *more: Any, **options: Any) -> None:

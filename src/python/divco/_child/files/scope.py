@@ -78,11 +78,16 @@ class Scope:
         other.tails = {path: _Tail(tail.place) for path, tail in self.tails.items()}
         other.is_forgiving = self.is_forgiving
         other.note_read = self.note_read  # type: ignore[method-assign]
+        other.is_output = self.is_output  # type: ignore[method-assign]
         return other
 
     def holds_lines(self, path: str) -> bool:
         """Returns True if what is appended to an existing file goes to a private copy."""
         return path not in self.created
+
+    def is_output(self, file: Any) -> bool:
+        """Returns True for one of the latest files that the trial has written."""
+        return False
 
     def note_read(self, file: Any) -> None: ...
 

@@ -4,6 +4,7 @@ A repeated setup doesn't see its trial's outputs, so it finds what the first one
 """
 
 import collections
+import contextlib
 import os
 import shutil
 import sys
@@ -16,6 +17,7 @@ from divco._child.files.handles import Handles
 from divco._child.files.journal import Change, Journal
 from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Scope
+from divco._child.files.store import SHARED
 from divco._child.files.view import View
 from divco._child.process import user_warnings
 from divco._child.training.generators import Generators
@@ -170,13 +172,23 @@ class Setup(Scope):
         self.end(successor=None)
         self.journal.release(lambda _: True)
 
+    def abandon(self) -> None:
+        """Ends a setup that no step follows. DataLoader workers may have filled its new folders meanwhile."""
+        for path in filter(paths.is_folder, self.created):
+            if self.journal.has(path) and self.journal.store.read_writer(path) != SHARED:
+                self.get_pending()[path] = Change.UNLINK
+        self.end(successor=None)
+
     def merge(self, ledger: Ledger) -> None:
         """Ends a repeated setup before its trial goes on. Its journal then only has the links to the first names."""
         self.end(successor=None)
         self.journal.undo(lambda entry: bool(entry.before))
         if self.view is not None:
             self.view.complete(lambda path: not ledger.has_written(path))
+        working = names.translate(os.getcwd(), self._pairs)
         links = [self._link(new, old) for new, old in sorted(self._pairs.items()) if os.path.lexists(old)]
+        with contextlib.suppress(FileNotFoundError):  # a user may have deleted the first folder
+            os.chdir(working)
         self.journal.release(lambda entry: not any(paths.is_within(link, entry.path) for link in links))
 
     def _seek(self, path: str) -> None:

@@ -15,6 +15,7 @@ from divco._child.files.journal import MOST_COPIED_BYTES, Change, Journal
 from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Scope
 from divco._child.files.store import Store
+from divco._core.audit_events import pausing
 from divco._core.errors import StepError
 
 _COUNT_BYTES = 8
@@ -162,6 +163,12 @@ class Steps:
         self.ledger.add("name", {f"{self._shard} {one.name}": [one.text, path] for one in named})
         self.variables = [variable for variable in self.variables if variable not in named]
 
+    def is_output(self, file: Any) -> bool:
+        if not self._is_strict or isinstance(file, int) or os.path.basename(os.fsdecode(file)) not in self._file_names:
+            return False
+        with pausing():
+            return paths.resolve(file) in self._contents
+
     def check_read(self, file: Any) -> None:
         """Raises StepError for a file that the loop's script wouldn't find with its present content."""
         is_repeated = self.position < self.done
@@ -243,6 +250,9 @@ class _Journaled(Scope):
         """A resume cuts no shared log, so a repeated step adds no line there."""
         steps = self._steps
         return steps.position < steps.done and steps.ledger.facts["undone"].get(path, 0) < steps.done
+
+    def is_output(self, file: Any) -> bool:
+        return self._steps.is_output(file)
 
     def note_read(self, file: Any) -> None:
         self._steps.check_read(file)

@@ -6,7 +6,6 @@ steps since the checkpoint. Any other setup changes no existing file.
 
 import contextlib
 import os
-import sys
 import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
@@ -23,14 +22,11 @@ from divco._child.files.setups import Setup
 from divco._child.files.steps import Steps, delete_abandoned
 from divco._child.files.store import SHARED, Store
 from divco._child.files.view import View
-from divco._child.patches import wandb_logs
+from divco._child.patches import tensorboard_logs, wandb_logs
 from divco._core import messages
 from divco._core.audit_events import pausing
 from divco._core.errors import StepError
 from divco._core.replacing import Replacing
-
-_EVENT_WRITERS = ("torch.utils.tensorboard.writer", "tensorboardX.writer")
-"""These pass their events to another thread, which writes them later."""
 
 
 class Seat(NamedTuple):
@@ -75,8 +71,9 @@ class TrialFiles:
         self._position: int | None = None
         self._handles = Handles()
         self._past: Scope | None = None
+        is_of_sweep = folder or os.path.exists(f"{results}/spec.yaml")
         self._store = Store(
-            os.path.realpath(source.reads.project), os.path.dirname(results) if folder and results else results
+            os.path.realpath(source.reads.project), os.path.dirname(results) if results and is_of_sweep else results
         )
         self._store.hides_sweeps = source.rules > 1
         self._steps = self._create_steps(folder, seat.token or uuid.uuid4().hex)
@@ -150,6 +147,7 @@ class TrialFiles:
                     steps.scope.note_logs()
             if steps.position < steps.done or self._is_visit:
                 stack.enter_context(wandb_logs.muting())
+                stack.enter_context(tensorboard_logs.muting(keeps_missing=not self._is_visit))
             try:
                 with scope.entering(current):
                     yield
@@ -183,8 +181,7 @@ class TrialFiles:
                     call.journal.join()  # the others may still read its files when this shard has ended
                 stack.enter_context(self._handles.muting(lambda _: True))
                 known = [handle.file for handle in self._handles.flush()]
-            for module in filter(sys.modules.__contains__, _EVENT_WRITERS):
-                stack.enter_context(Replacing(sys.modules[module].FileWriter, add_event=lambda *_, **__: None))
+            stack.enter_context(tensorboard_logs.muting(keeps_missing=False))
             stack.enter_context(wandb_logs.muting())
             stack.enter_context(Replacing(self._store, has_made_results=self._store.has_made_results))
             has_failed = True
@@ -214,7 +211,7 @@ class TrialFiles:
         with pausing():
             self._end_past()
             if not self._setup.has_ended:
-                self._setup.end(successor=None)
+                self._setup.abandon()
             if keeps_new:
                 self._setup.journal.release(lambda entry: not entry.before)
             self._setup.journal.leave()
