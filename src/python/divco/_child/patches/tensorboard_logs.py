@@ -32,7 +32,8 @@ def muting(keeps_missing: bool) -> Iterator[None]:
 
 def _add_missing(writer: Any, add: Callable[..., None], event: Any, step: Any = None, walltime: Any = None) -> None:
     with pausing():
-        written = _read_events(str(writer.get_logdir()), type(event))
+        kind: type = type(event)
+        written = _read_events(str(writer.get_logdir()), kind)
     if not event.HasField("summary") or _identify(event, int(step or 0)) not in written:
         add(writer, event, step, walltime)
 
