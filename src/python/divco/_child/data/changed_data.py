@@ -31,7 +31,7 @@ class ChangedData:
     """
 
     def __init__(self, parts: Sequence[Any], shared: Container[int], generators: Generators, is_deep: bool):
-        self._parts = [part for part in parts if is_deep or not hasattr(part, "set_epoch")]
+        self._parts = [part for part in parts if id(part) not in shared and (is_deep or not hasattr(part, "set_epoch"))]
         self._shared = shared
         self._generators = generators
         self._owners: dict[int, object] = {}
