@@ -78,11 +78,16 @@ class Scope:
         other.tails = {path: _Tail(tail.place) for path, tail in self.tails.items()}
         other.is_forgiving = self.is_forgiving
         other.note_read = self.note_read  # type: ignore[method-assign]
+        other.is_output = self.is_output  # type: ignore[method-assign]
         return other
 
     def holds_lines(self, path: str) -> bool:
         """Returns True if what is appended to an existing file goes to a private copy."""
         return path not in self.created
+
+    def is_output(self, file: Any) -> bool:
+        """Returns True for one of the latest files that the trial has written."""
+        return False
 
     def note_read(self, file: Any) -> None: ...
 
@@ -112,6 +117,19 @@ class Scope:
         place = self.view.find(path) if self.view else path
         tail = self.tails.get(place)
         return tail.place if tail and tail.is_whole else place
+
+    def list_names(self, folder: str) -> list[str]:
+        """Returns what the user's code finds in a folder."""
+        names = self.view.list_names(folder) if self.view else os.listdir(folder)
+        listed = {name: os.path.join(folder, name) for name in names}
+        return [name for name, path in listed.items() if not (self.journal.store.is_divcos(path) or self.lacks(path))]
+
+    def lacks(self, path: str) -> bool:
+        """Returns True for the results folder, as long as only divco uses it."""
+        store = self.journal.store
+        if path != store.results or not store.hides_sweeps or store.has_made_results:
+            return False
+        return os.path.isdir(self.find(path)) and not paths.is_within(self.project, path) and not self.list_names(path)
 
     def follow(self, path: str) -> str:
         """Returns the path to which a link leads, which may only exist in the view."""
