@@ -31,7 +31,7 @@ def in_forks(monkeypatch):
 
 @pytest.fixture
 def no_room_for_frozen(monkeypatch):
-    monkeypatch.setattr("divco._state.live.state.FROZEN_BYTES", 0)
+    monkeypatch.setattr("divco._child.state.state.FROZEN_BYTES", 0)
 
 
 def save(trial):

@@ -46,7 +46,7 @@ def test_every_form_of_import_is_found(statement):
 
 def test_only_the_workers_in_the_users_process_import_the_child():
     users = find_uses("**/*.py", "divco._child")
-    outside = [file for file in users if not file.startswith(("_child/", "_state/live/"))]
+    outside = [file for file in users if not file.startswith("_child/")]
     assert outside == ["_client/loading.py", "_client/local_worker.py", "_client/replay.py"]
 
 
@@ -60,9 +60,8 @@ def test_the_core_and_the_program_import_nothing_above_them():
     assert find_uses("_program.py", "divco") == {}
 
 
-def test_only_the_live_state_knows_the_child():
+def test_the_stored_state_does_not_know_the_child():
     assert find_uses("_state/*.py", "divco", allowed=["divco._state", "divco._core", "divco._bundle.sources"]) == {}
-    assert find_uses("_state/*.py", "divco._state.live") == {}
 
 
 def test_lightning_gets_only_the_core_and_what_a_user_has():

@@ -199,7 +199,7 @@ def test_a_checkpoint_does_not_silently_overwrite_edited_hyperparameters(rate, m
 
 def test_a_checkpoint_in_another_format_is_refused(monkeypatch):
     with monkeypatch.context() as earlier_build:
-        earlier_build.setattr("divco._state.live.state.LEFTOVERS", "+earlier")
+        earlier_build.setattr("divco._child.state.state.LEFTOVERS", "+earlier")
         checkpoint = Trial(Base.main).train(1).read_state()
     with pytest.raises(ChangedError, match="another format"):
         Trial(Base.main).load(1, checkpoint)

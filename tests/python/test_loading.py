@@ -16,11 +16,11 @@ import pytest
 import torch
 from assertions import assert_equal
 from divco._bundle import packing
+from divco._child.state import state
 from divco._client import loading
 from divco._core import tensors
 from divco._core.errors import ChangedError
 from divco._state import descriptions
-from divco._state.live import state
 from stand_in import Trial, send, write_file
 from torch import nn
 from trainers import Trainer

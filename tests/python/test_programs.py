@@ -56,7 +56,7 @@ def test_a_pass_of_another_optimizer_leaves_accumulated_gradients_alone():
 
 @pytest.mark.slow
 def test_lost_state_is_noticed_and_shrunk(monkeypatch):
-    monkeypatch.setattr("divco._state.live.found_state.FoundState.install", lambda *_: None)
+    monkeypatch.setattr("divco._child.state.found_state.FoundState.install", lambda *_: None)
     rarely_read = Variable("variable", "int", reads="rarely")
     program = Program(layer="dropout", variables=(rarely_read,))
     history = [Event(2, "kill")]

@@ -9,6 +9,7 @@ from torch import nn
 
 from divco._bundle import bundle
 from divco._child.patches.without_fsdp import keeping_whole
+from divco._child.state.state import StoredFile, read_found, read_tree
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.step import Step
 from divco._client import comparison
@@ -22,7 +23,6 @@ from divco._program import Json
 from divco._script.loop import Loop, loaded_loops
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT, StoredValues, load_found
-from divco._state.live.state import StoredFile, read_found, read_tree
 
 _LIGHTNING_ADVICE = "If a value comes from the data, a clock or an unseeded generator, keep it in a buffer"
 _LOOP_ADVICE = "load() has run your setup again, so a time or the folder of a log may differ without harm"

@@ -8,6 +8,7 @@ from typing import Any
 from torch import nn
 
 from divco._child.process import channel
+from divco._child.state import shard_parts, whole_files
 from divco._child.training.exchange.link import Link
 from divco._client.local_worker import LocalWorker
 from divco._client.weights import read_file
@@ -15,7 +16,6 @@ from divco._core import messages, tensors
 from divco._core.errors import format_names
 from divco._program import write_notice
 from divco._state.found import FEED
-from divco._state.live import shard_parts, whole_files
 
 _EXAMINATION_SECONDS = 600
 

@@ -14,12 +14,12 @@ from torch import Tensor
 
 from divco._child.data.batch_values import checksum_batch
 from divco._child.files.trial_files import TrialFiles
+from divco._child.state.savepoint import Savepoint
+from divco._child.state.state import State, StoredFile
 from divco._child.stepping.runner import Runner
 from divco._child.training.results import Record
 from divco._core import messages, tensors
 from divco._core.errors import StepError
-from divco._state.live.savepoint import Savepoint
-from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import TensorCopy, is_writable
 
 _MOST_HELD_WRITES = 100_000

@@ -16,13 +16,13 @@ from divco._child.checks.rehearsals import Rehearsals
 from divco._child.handlers.training import Trainer
 from divco._child.process import breakpoints, forks, host_memory, interruption
 from divco._child.process.device import Device
+from divco._child.state import whole_files
+from divco._child.state.state import State, StoredFile
 from divco._child.training.construction import Constructor
 from divco._child.training.optimizers import Entry
 from divco._child.training.results import Record
 from divco._core import messages, tensors
 from divco._core.errors import LostStateError, NotingStep, StepError, summarize
-from divco._state.live import whole_files
-from divco._state.live.state import State, StoredFile
 from divco._state.object_graph import find_view
 
 

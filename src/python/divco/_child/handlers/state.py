@@ -7,15 +7,15 @@ from torch import Tensor
 
 from divco._child.handlers.training import Trainer
 from divco._child.process.device import Device
+from divco._child.state import whole_files
+from divco._child.state.shard_parts import Comparison
+from divco._child.state.state import State, StoredFile
 from divco._child.stepping.validation import explain_lost_weights
 from divco._child.training.loop.agreement import refuse_drift
 from divco._core import messages, tensors
 from divco._core.errors import require
 from divco._lightning.step import LightningStep
 from divco._state.found import FEED, FOUND
-from divco._state.live import whole_files
-from divco._state.live.shard_parts import Comparison
-from divco._state.live.state import State, StoredFile
 
 
 class StateFiles(messages.StateRole):

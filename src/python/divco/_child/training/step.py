@@ -11,6 +11,7 @@ from torch import Tensor, nn
 
 from divco._bundle.pickling import list_hooks
 from divco._child.patches.fsdp import Units
+from divco._child.state.leftovers import Leftovers, find_wrappers
 from divco._child.training.exchange import process_group
 from divco._child.training.split_weights import SplitWeights
 from divco._core import tensors
@@ -20,7 +21,6 @@ from divco._lightning.step import LightningStep
 from divco._state import object_graph
 from divco._state.declared import DeclaredState
 from divco._state.found import ROOT
-from divco._state.live.leftovers import Leftovers, find_wrappers
 from divco._state.places import PER_SHARD, Place, read_declarations, read_listed
 
 FIRST = "first"

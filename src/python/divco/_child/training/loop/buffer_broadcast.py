@@ -13,13 +13,13 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from divco._child.state.leftovers import Leftovers
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.step import CONSTANT, Buffer, Step
 from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling
 from divco._core.replacing import NOTHING
 from divco._script.variables import OWNER
-from divco._state.live.leftovers import Leftovers
 
 _CALL = "_compiled_call_impl"
 """A module calls this attribute if it has one. Unlike a hook, it stays out of the module's copies and pickles."""

@@ -17,11 +17,11 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.state.leftovers import Leftovers
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.exchange.link import Link
 from divco._core import gradient_sync
 from divco._core.replacing import NOTHING, Replacing
-from divco._state.live.leftovers import Leftovers
 
 _NAME = "backward()"
 _BUCKET_BYTES = 25 << 20  # as in DDP

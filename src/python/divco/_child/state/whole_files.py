@@ -12,6 +12,8 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from divco._child.state import shard_parts
+from divco._child.state.state import SPLIT, State, StoredFile, choose_small, read_split
 from divco._child.training.exchange.collectives import Collectives
 from divco._child.training.optimizers import AVERAGE
 from divco._child.training.split_weights import Piece
@@ -19,8 +21,6 @@ from divco._child.training.step import Step
 from divco._core import split, tensors
 from divco._core.errors import ChangedError, StepError
 from divco._state.captured import format_tree
-from divco._state.live import shard_parts
-from divco._state.live.state import SPLIT, State, StoredFile, choose_small, read_split
 
 Files = Sequence[Mapping[str, Tensor]]
 Part = tuple[Tensor, list[Piece]]

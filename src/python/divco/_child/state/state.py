@@ -17,6 +17,9 @@ from torch import Tensor
 
 from divco._child.data.feed import Feed
 from divco._child.process import host_memory
+from divco._child.state import serialization, shard_parts, shared_tensors
+from divco._child.state.found_state import FoundState
+from divco._child.state.leftovers import GRADIENTS
 from divco._child.training import finite
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.step import Step
@@ -29,9 +32,6 @@ from divco._state import descriptions
 from divco._state.captured import Captured, format_tree, parse_tree
 from divco._state.encoding import PREFIX
 from divco._state.found import FEED, FOUND, Saved, StoredValues, name_in_file
-from divco._state.live import serialization, shard_parts, shared_tensors
-from divco._state.live.found_state import FoundState
-from divco._state.live.leftovers import GRADIENTS
 from divco._state.object_graph import TensorCopy, find_view
 
 TREE = "state.json"

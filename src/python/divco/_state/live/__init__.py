@@ -1,1 +1,0 @@
-"""The state of a running child: its savepoints, and its files for a checkpoint. It knows the child's training."""
