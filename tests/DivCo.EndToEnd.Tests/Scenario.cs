@@ -44,7 +44,7 @@ internal sealed class Scenario : IAsyncDisposable
     public string Results => Host?.Results ?? Path.Combine(Folder, "results");
 
     /// <summary>Environment variables of all processes, in addition to those of the tests.</summary>
-    public Dictionary<string, string> Environment { get; } = [];
+    public Dictionary<string, string> Environment { get; } = Hosts.ListVariables();
 
     /// <summary>Token of the scenario's clients, and the certificate authority that they trust. Null if the servers need neither.</summary>
     public Identity? Identity { get; set; }
@@ -60,9 +60,6 @@ internal sealed class Scenario : IAsyncDisposable
 
     /// <summary>What the null GPUs of all processes have logged so far.</summary>
     public NullGpuLog GpuLog => NullGpuLog.Read(Environment["NULLGPU_LOG"]);
-
-    /// <summary>Lets no host run the calls that start from now on. It's for tests that look at a process itself, such as at its id or its start.</summary>
-    public void UseOwnProcesses() => Environment[Hosts.OwnProcess] = "1";
 
     /// <summary>Gives null GPUs to all processes that start from now on. Skips the test if this machine can't have them.</summary>
     public void UseNullGpus(int count)

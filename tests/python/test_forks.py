@@ -14,7 +14,7 @@ import uuid
 import divco
 import pytest
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.own_process]
 
 MAIN = pathlib.Path(divco.__file__).parent / "_child/__main__.py"
 PATIENCE_SECONDS = 300

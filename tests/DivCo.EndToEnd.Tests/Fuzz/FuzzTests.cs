@@ -11,6 +11,7 @@ namespace DivCo.EndToEnd.Tests.Fuzz;
 /// Malformed and hostile requests to the API and the exchange of one server. The server
 /// may answer, refuse or hang up, but it must not exit or use more and more memory.
 /// </summary>
+[Trait("processes", "own")]
 public sealed partial class FuzzTests
 {
     private const string HonestCall = "divco.v1.SweepService/List";

@@ -13,6 +13,7 @@ internal static class ListeningSockets
 
     public static IReadOnlyList<IPEndPoint> List(int process)
     {
+        process = Hosts.Find(process) ?? process;
         var sockets = Directory
             .EnumerateFileSystemEntries($"/proc/{process}/fd")
             .Select(descriptor => new FileInfo(descriptor).LinkTarget ?? "")

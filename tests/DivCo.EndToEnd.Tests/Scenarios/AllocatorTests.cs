@@ -4,6 +4,7 @@ using DivCo.Platform;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Settings of the memory allocator. Every program that trains must have them, no matter how it was started.</summary>
+[Trait("processes", "own")]
 public sealed class AllocatorTests
 {
     private const string Devices = "--devices sim:1 --silo-port 0 --gateway-port 0 --exchange-port 0 --admin-port 0";

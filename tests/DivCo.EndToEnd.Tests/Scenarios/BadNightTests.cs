@@ -13,6 +13,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     /// <summary>The first server has GPUs 0 to 3. The second has the others, of which the last is full from the start.</summary>
     [Fact]
+    [Trait("processes", "own")]
     public async Task Sixteen_trials_end_a_bad_night_with_the_hashes_of_a_quiet_one()
     {
         await using var scenario = CreateScenario(gpus: 8);
@@ -136,6 +137,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("processes", "own")]
     public async Task A_run_kills_its_only_server_if_that_no_longer_answers()
     {
         await using var scenario = CreateImpatientScenario();
@@ -152,6 +154,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
     }
 
     [Fact]
+    [Trait("processes", "own")]
     public async Task Serve_replaces_a_server_that_no_longer_answers()
     {
         await using var scenario = CreateImpatientScenario();
@@ -250,6 +253,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     /// <summary>The pause is the fault. It's longer than the limit for a hang, and than the supervisor's patience.</summary>
     [Fact]
+    [Trait("processes", "own")]
     public async Task A_hanging_file_system_is_no_hang_of_the_device()
     {
         await using var scenario = CreateImpatientScenario();
@@ -273,6 +277,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     /// <summary>The pause is the fault. It's longer than the trial's limit, the limit for a hang, and the supervisor's patience.</summary>
     [Fact]
+    [Trait("processes", "own")]
     public async Task A_suspended_job_is_no_hang_and_uses_up_no_time_limit()
     {
         await using var scenario = CreateImpatientScenario();

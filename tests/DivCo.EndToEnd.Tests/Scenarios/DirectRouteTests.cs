@@ -4,6 +4,7 @@ using DivCo.EndToEnd.Tests.Processes;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the loop of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
+[Trait("processes", "own")]
 public sealed class DirectRouteTests : IAsyncDisposable
 {
     private const string Direct = "workers: 2, route: direct";

@@ -1,6 +1,7 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>The processes in which a run's steps compute.</summary>
+[Trait("processes", "own")]
 public sealed class ForkServerTests
 {
     /// <summary>Each child marks PyTorch. One that trains notes its id and its parent's; that of the check may not fit the first trial.</summary>

@@ -1,6 +1,7 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>A sweep on two manually started servers, with every process killed during training. <c>tests/run</c> names this class: it runs every day.</summary>
+[Trait("processes", "own")]
 public sealed class KilledAndResumedTests
 {
     [Fact]

@@ -7,6 +7,7 @@ public sealed partial class OneHashTests(SharedServers shared) : IClassFixture<S
 {
     [Fact]
     [Trait("speed", "long")]
+    [Trait("processes", "own")]
     public async Task One_and_two_workers_give_one_hash_for_every_task()
     {
         await using var scenario = new Scenario();

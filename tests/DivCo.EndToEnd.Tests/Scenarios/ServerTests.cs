@@ -73,7 +73,7 @@ public sealed class ServerTests
         var sweep = await scenario.Submit(Specs.Tiny(), "--id", "files");
         var trial = (await sweep.WaitForSuccess()).Status.Trials.Single();
         await Deadline.Until("the files of the ended trial to be closed", () =>
-            !new DirectoryInfo($"/proc/{server.Process.Id}/fd")
+            !new DirectoryInfo($"/proc/{Hosts.Find(server.Process.Id) ?? server.Process.Id}/fd")
                 .EnumerateFileSystemInfos()
                 .Any(file => file.LinkTarget?.EndsWith("/metrics.jsonl", StringComparison.Ordinal) == true)
         );

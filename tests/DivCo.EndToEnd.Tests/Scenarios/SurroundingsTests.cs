@@ -116,6 +116,7 @@ public sealed class SurroundingsTests
     }
 
     [Fact]
+    [Trait("processes", "own")]
     public async Task A_server_needs_no_inotify_and_a_kill_names_the_limit_of_memory()
     {
         await using var scenario = new Scenario();

@@ -5,8 +5,12 @@ namespace DivCo.Tests;
 /// <summary>The warm processes that run divco's calls under tests/hosts/run.</summary>
 internal static class Hosts
 {
-    /// <summary>With this variable, a call runs in the process that was started for it.</summary>
-    public const string OwnProcess = "TEST_OWN_PROCESS";
+    /// <summary>
+    /// The variable with which no host runs a call, if the test has <c>[Trait("processes", "own")]</c>. That's for tests that look at a process
+    /// itself, such as at its parent, its memory or its start.
+    /// </summary>
+    public static Dictionary<string, string> ListVariables() =>
+        TestContext.Current.Test?.Traits.ContainsKey("processes") == true ? new() { ["TEST_OWN_PROCESS"] = "1" } : [];
 
     /// <summary>Returns the id of the host that runs a process's call. Null if the process runs it itself, or if the call has ended.</summary>
     public static int? Find(int process) =>
