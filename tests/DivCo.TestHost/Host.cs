@@ -21,17 +21,19 @@ internal static class Host
         {
             var call = JsonSerializer.Deserialize<Call>(packet.AsSpan(0, length), JsonSerializerOptions.Web)!;
             _ = pool.Poll(Timeout.InfiniteTimeSpan, SelectMode.SelectRead);
+            var files = ChildSocket.ReceiveFiles(pool);
+            using var report = new Socket(new SafeSocketHandle(files[^1], ownsHandle: true));
             int code;
-            using (new StandardStreams(ChildSocket.ReceiveFiles(pool)))
+            using (new StandardStreams(files[..^1]))
             {
                 Enter(call);
-                Send(pool, new { process = Environment.ProcessId });
+                Send(report, new { process = Environment.ProcessId });
                 code = (int)main.Invoke(null, BindingFlags.DoNotWrapExceptions, null, [call.Arguments], null)!;
                 ForkServer.EndAll();
             }
 
             Environment.CurrentDirectory = "/";
-            Send(pool, new { code, leftover = leftovers.Find() });
+            Send(report, new { code, leftover = leftovers.Find() });
         }
     }
 
@@ -49,7 +51,8 @@ internal static class Host
         }
     }
 
-    private static void Send(Socket pool, object message) => pool.Send(JsonSerializer.SerializeToUtf8Bytes(message));
+    private static void Send(Socket report, object message) =>
+        report.Send(JsonSerializer.SerializeToUtf8Bytes(message));
 
     private sealed record Call(string[] Arguments, string Folder, Dictionary<string, string> Variables);
 }

@@ -23,7 +23,7 @@ internal sealed class Leftovers
     private string? FindWithGarbage() =>
         Environment.WorkingSet > MaxBytes
             ? "too much memory"
-            : Path.GetFileName(ListFiles().Except(_filesAtStart).FirstOrDefault());
+            : ListFiles().Except(_filesAtStart).Select(path => $"an open *{Path.GetExtension(path)}").FirstOrDefault();
 
     /// <summary>Returns the open files that could hold a lock.</summary>
     private static IEnumerable<string> ListFiles() =>

@@ -23,7 +23,7 @@ class Host:
 
     def __init__(self, kind: Kind, variables: dict[str, str]):
         self.kind = kind
-        self.channel, other_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        self._channel, other_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
         variables = variables | dict(kind.variables)
         if kind.role == "forks":
             variables["PYTHONPATH"] = os.pathsep.join(filter(None, [str(PYTHON_HOOK), variables.get("PYTHONPATH")]))
@@ -35,24 +35,19 @@ class Host:
                 kind.command, stdin=other_end, stdout=subprocess.DEVNULL, env=variables, cwd="/", start_new_session=True
             )
 
-    def begin(self, call: Call, streams: list[int]) -> int | None:
-        """Returns the id of the process that runs the call: this one, or its fork. None if the host has ended."""
+    def begin(self, call: Call, streams: list[int]) -> socket.socket:
+        """Returns the socket for two reports: the id of the process that runs the call, and later its result."""
         request = {"arguments": call.arguments[1:], "folder": call.folder, "variables": call.variables}
-        with contextlib.suppress(ConnectionError):
-            self.channel.send(json.dumps(request, ensure_ascii=False).encode())
-            socket.send_fds(self.channel, [b"0"], streams)
-        return self.receive().get("process")
-
-    def receive(self) -> dict:
-        """Returns the next message. It's empty if the host has ended."""
-        with contextlib.suppress(ConnectionError):
-            return json.loads(self.channel.recv(MAX_CALL_BYTES) or "{}")
-        return {}
+        reports, other_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with other_end, contextlib.suppress(ConnectionError):
+            self._channel.send(json.dumps(request, ensure_ascii=False).encode())
+            socket.send_fds(self._channel, [b"0"], [*streams, other_end.fileno()])
+        return reports
 
     def end(self) -> None:
         self.process.kill()
         self.process.wait()
-        self.channel.close()
+        self._channel.close()
 
 
 class Hosts:

@@ -2,6 +2,7 @@
 
 import contextlib
 import fcntl
+import json
 import os
 import pathlib
 import selectors
@@ -21,6 +22,13 @@ def is_running(process: str) -> bool:
     with contextlib.suppress(OSError):
         return bool(pathlib.Path(f"/proc/{process}/cmdline").read_bytes())
     return False
+
+
+def receive(reports: socket.socket) -> dict:
+    """Returns a host's next report. It's empty if the host has ended."""
+    with contextlib.suppress(ConnectionError):
+        return json.loads(reports.recv(4096) or "{}")
+    return {}
 
 
 class Visit:
@@ -52,17 +60,17 @@ class Visit:
                 return
 
             self._tell(b"y")
-            host, process = self._begin(hosts, kind, call, files)
+            host, reports, process = self._begin(hosts, kind, call, files)
             streams.close()
-            if kind.role == "forks":
+            is_fork = process != host.process.pid
+            if is_fork:
                 hosts.give_back(host)
-                with self._tie(lifeline, process):
-                    status = self._follow_fork(process)
-            else:
-                with self._tie(lifeline, process):
-                    status = self._follow_call(host)
-                if host.process.returncode is None:
-                    hosts.give_back(host)
+            with reports, self._tie(lifeline, process):
+                self._pass_signals(process, until=reports.fileno())
+                result = receive(reports)
+                status = result["code"] if is_fork else self._settle(host, result)
+            if not is_fork and host.process.returncode is None:
+                hosts.give_back(host)
             self._tell(struct.pack("i", status))
 
     def _wait_for_killed_hosts(self) -> None:
@@ -72,21 +80,21 @@ class Visit:
             while link.is_symlink() and not is_running(link.name) and time.monotonic() < deadline:
                 time.sleep(0.005)
 
-    def _begin(self, hosts: Hosts, kind: Kind, call: Call, files: list[int]) -> tuple[Host, int]:
-        """Returns a host that has begun the call, and the id of the process that runs it."""
+    def _begin(self, hosts: Hosts, kind: Kind, call: Call, files: list[int]) -> tuple[Host, socket.socket, int]:
+        """Returns a host that has begun the call, its reports, and the id of the process that runs the call."""
         while True:
             host, is_new = hosts.take(kind)
-            if process := host.begin(call, files):
+            reports = host.begin(call, files)
+            if process := receive(reports).get("process"):
                 self._note(f"{'new' if is_new else 'warm'} host: {kind.role}", is_new)
-                return host, process
+                return host, reports, process
+            reports.close()
             host.end()  # A signal for its last call may have come late.
             if is_new:
                 raise RuntimeError(f"{kind.command} has ended with {host.process.returncode} before its first call")
 
-    def _follow_call(self, host: Host) -> int:
-        """Returns the exit code, or the negative number of a signal."""
-        self._pass_signals(host.process.pid, until=host.channel.fileno())
-        result = host.receive()
+    def _settle(self, host: Host, result: dict) -> int:
+        """Ends a host that can't take another call. Returns the exit code, or the negative number of a signal."""
         if not result:
             self._note(f"lost host: {host.kind.role}", False)
             host.process.wait()
@@ -97,20 +105,14 @@ class Visit:
         host.end()
         return result.get("code", host.process.returncode)
 
-    def _follow_fork(self, process: int) -> int:
-        """The fork's parent has ended, which has made it a child of the pool."""
-        ending = os.pidfd_open(process)
-        self._pass_signals(process, until=ending)
-        os.close(ending)
-        return os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
-
     def _pass_signals(self, process: int, until: int) -> None:
         with selectors.PollSelector() as selector:
             selector.register(until, selectors.EVENT_READ)
             selector.register(self._guest, selectors.EVENT_READ)
             while until not in [key.fd for key, _ in selector.select()]:
                 number = self._listen()
-                os.kill(process, number or signal.SIGKILL)
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(process, number or signal.SIGKILL)
                 if not number:
                     return
 

@@ -7,6 +7,7 @@ import importlib
 import json
 import os
 import pathlib
+import signal
 import socket
 import sys
 import tempfile
@@ -27,19 +28,17 @@ def import_ahead() -> dict[str, str]:
     return dict(os.environ.items() - before.items())
 
 
-def fork_orphan(channel: socket.socket) -> bool:
-    """Returns True in a new process whose parent has ended, so that the pool can wait for it."""
-    reader, writer = os.pipe()
-    with open(reader) as answer:
-        if parent := os.fork():
-            os.close(writer)
-            os.waitpid(parent, 0)
-            channel.send(json.dumps({"process": int(answer.read())}).encode())
-            return False
-    if orphan := os.fork():
-        os.write(writer, str(orphan).encode())
+def fork_watched(report: int) -> bool:
+    """Returns True in a new process. Its parent is another fork, which only reports its id and its end."""
+    if os.fork():
+        return False
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    if process := os.fork():
+        os.closerange(0, report)  # The call's streams must close when it ends.
+        with contextlib.suppress(OSError):
+            os.write(report, json.dumps({"process": process}).encode())
+            os.write(report, json.dumps({"code": os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])}).encode())
         os._exit(0)
-    os.close(writer)
     return True
 
 
@@ -55,9 +54,11 @@ def replace_variables(variables: dict[str, str]) -> None:
 
 def serve(channel: socket.socket, added: dict[str, str]) -> None:
     """Returns only in a fork, which has the folder, the variables and the streams of a call."""
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     while packet := channel.recv(MAX_PACKET_BYTES):
-        streams = socket.recv_fds(channel, 1, 3)[1]
-        is_fork = fork_orphan(channel)
+        *streams, report = socket.recv_fds(channel, 1, 4)[1]
+        is_fork = fork_watched(report)
+        os.close(report)
         for number, stream in enumerate(streams):
             if is_fork:
                 os.dup2(stream, number)
