@@ -104,18 +104,12 @@ internal static class KernelCheck
 
     public static Task<ExitCode> RunAsync(ParseResult arguments, Terminal terminal, CancellationToken cancel)
     {
-        if (!GpuKernels.RunOn(DeviceType.CUDA))
-        {
-            throw new CommandException(ExitCode.Usage, $"the kernels are off; set {GpuPreview.Variable}=1");
-        }
-
-        var translating = Measure(() => Parallel.ForEach(GpuKernel.All, kernel => _ = kernel.Ptx));
         var began = Stopwatch.GetTimestamp();
         var gpu = BenchTrial.PlaceOn(DeviceChoice.Parse("cuda:0")!);
         var opening = Stopwatch.GetElapsedTime(began).TotalSeconds;
         var checking = Measure(() => GpuKernelCheck.FindFailure(gpu));
         terminal.Out.WriteLine(
-            $"seconds: {translating:F2} to get the PTX, {opening:F2} to open the GPU, {checking:F2} to repeat its check of the kernels"
+            $"seconds: {opening:F2} to open the GPU, {checking:F2} to repeat its check of the kernels"
         );
         terminal.Out.WriteLine("  error  libtorch | forward µs  libtorch | both passes  libtorch | kernel");
 
@@ -169,15 +163,13 @@ internal static class KernelCheck
     private static string CompareNoise(ComputeDevice gpu, GpuTimer timer, int pairs)
     {
         using var scope = NewDisposeScope();
-        var key = gpu.Upload(DeviceNoise.CreateKey(seed: 0xFEDC_BA98_7654_3210, step: 123_456));
-        var error = NormSample.MeasureErrors([Draw()], [Compose()])[0];
-        return $"{error, 7:0.0e0} {0, 9} | {timer.Measure(() => Draw()), 10:F1} {timer.Measure(() => Compose()), 9:F1} | {"", 21} | Philox for [14, 2, {2 * pairs}]";
+        var onHost = DeviceNoise.CreateKey(seed: 0xFEDC_BA98_7654_3210, step: 123_456);
+        var key = gpu.Upload(onHost);
+        var error = NormSample.MeasureErrors([Draw(key)], [Draw(onHost)])[0];
+        return $"{error, 7:0.0e0} {"", 9} | {timer.Measure(() => Draw(key)), 10:F1} {"", 9} | {"", 21} | Philox for [14, 2, {2 * pairs}]";
 
-        Tensor Draw() =>
-            PhiloxOperator.Apply(key, StreamPurpose.ContentNoise, first: 3, samples: 2, indices: 14, pairs);
-
-        Tensor Compose() =>
-            ComposedPhilox.Apply(gpu, key, StreamPurpose.ContentNoise, first: 3, samples: 2, indices: 14, pairs);
+        Tensor Draw(Tensor given) =>
+            PhiloxOperator.Apply(given, StreamPurpose.ContentNoise, first: 3, samples: 2, indices: 14, pairs);
     }
 
     /// <summary>Computes a call as the modules of PyTorch would.</summary>

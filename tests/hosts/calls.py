@@ -11,7 +11,7 @@ OWN_PROCESS = "TEST_OWN_PROCESS"
 """A test sets this variable if it looks at a process itself: at its id, its parent, its memory or its start."""
 
 READ_ONCE = (
-    *("CUDA_", "DIVCO_GPU_PREVIEW", "DIVCO_LIBTORCH", "DOTNET_", "FAKETIME", "GLIBC_", "LANG", "LC_", "LD_"),
+    *("CUDA_", "DIVCO_LIBTORCH", "DOTNET_", "FAKETIME", "GLIBC_", "LANG", "LC_", "LD_"),
     *("MALLOC_", "NULLGPU_", "OTEL_", "SLURM_", "SSL_", "TZ"),
     *("ALL_PROXY", "HTTP_PROXY", "HTTPS_PROXY"),
 )

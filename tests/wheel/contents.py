@@ -18,6 +18,7 @@ assert size < PYPI_LIMIT
 assert {
     "divco/py.typed",
     "divco/_script/loop.py",
+    "divco/program/gpu-kernels.json",
     "divco/program/libcoreclr.so",
     "divco/program/resnet18.weights",
     "divco/program/THIRD-PARTY-NOTICES.txt",

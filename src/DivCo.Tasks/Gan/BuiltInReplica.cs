@@ -88,7 +88,7 @@ public sealed class BuiltInReplica : Replica
     public override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
-        return Device.Gpu is not null && run.Communicator.Size == 1 && GpuPreview.IsOn
+        return Device.Gpu is not null && run.Communicator.Size == 1
             ? new SingleGpuSteps(EnsureState(), run.Communicator, run.ActivationMemory, failure =>
                 _graphFailure = failure
             )

@@ -36,7 +36,6 @@ public sealed class ComputeDevice(Device device, string description)
         TorchRuntime.Initialise();
         var libtorch = TorchInstallation.Current;
         var device = new Device(DeviceType.CUDA, index ?? number);
-        GpuKernels.Prepare(device.type);
         if (DeviceCheck.FindFailure(device) is { } failure)
         {
             throw new TorchUnusableException(
@@ -61,7 +60,7 @@ public sealed class ComputeDevice(Device device, string description)
             Name = $"cuda:{number}",
             Access = access,
         };
-        if (GpuKernels.RunOn(device.type) && GpuKernelCheck.FindFailure(gpu) is { } wrong && !gpu.HasRunShort)
+        if (GpuKernelCheck.FindFailure(gpu) is { } wrong && !gpu.HasRunShort)
         {
             throw new TorchUnusableException($"can't use {gpu} ({hardware}): {wrong}");
         }

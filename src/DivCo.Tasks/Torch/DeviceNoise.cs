@@ -21,7 +21,6 @@ internal static class DeviceNoise
     /// <param name="indices">Number of vectors for each sample.</param>
     /// <returns>[indices, samples, length], float32.</returns>
     public static Tensor Draw(
-        ComputeDevice device,
         Tensor key,
         StreamPurpose purpose,
         int first,
@@ -31,10 +30,7 @@ internal static class DeviceNoise
     )
     {
         var pairs = (length + 1) / 2;
-        using var uniform =
-            device.IsCpu || GpuKernels.RunOn(key.device_type)
-                ? PhiloxOperator.Apply(key, purpose, first, samples, indices, pairs)
-                : ComposedPhilox.Apply(device, key, purpose, first, samples, indices, pairs);
+        using var uniform = PhiloxOperator.Apply(key, purpose, first, samples, indices, pairs);
 
         // The normal number is the quantile at u: sqrt(2) * erfinv(2 u - 1).
         return uniform.erfinv_().mul_(_sqrt2).to(float32).narrow(2, 0, length);

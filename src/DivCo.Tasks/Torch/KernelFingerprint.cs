@@ -98,7 +98,7 @@ internal sealed record KernelFingerprint(string Float32, string? Tf32, string Bf
             );
         }
 
-        var ofGpu = GpuKernels.RunOn(device.Device.type) ? KernelSample.ForGpus : KernelSample.All;
+        var ofGpu = KernelSample.ForGpus;
         return new(Hash(Precision.Float32, ofGpu), Hash(Precision.Tf32, ofGpu), Hash(Precision.Bf16, ofGpu));
 
         string Hash(Precision precision, IEnumerable<KernelSample> samples)

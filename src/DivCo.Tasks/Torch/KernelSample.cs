@@ -12,7 +12,7 @@ namespace DivCo.Tasks.Torch;
 internal sealed record KernelSample(long[][] Shapes, Func<Tensor[], Tensor> Compute)
 {
     /// <summary>The layers of networks, and the functions of losses and of the optimizer.</summary>
-    public static IReadOnlyList<KernelSample> All { get; } =
+    private static IReadOnlyList<KernelSample> All { get; } =
     [
         Convolve(rows: 16, channels: 3, side: 32, maps: 64, kernel: 4, stride: 2),
         Convolve(rows: 8, channels: 64, side: 16, maps: 128, kernel: 4, stride: 2),

@@ -95,6 +95,9 @@ def create_classes(trial: Trial) -> Step:
     head = nn.Conv2d(maps[-1], 128, smallest).requires_grad_(False)
     check_weights(trial, generator, trunk, last, vectors)
     trial.place(generator, trunk, last, vectors, head)
+    if trial.compiles:
+        # The layer's input is 1 x 1. With the channels last, PyTorch 2.11 fails an assertion on a gradient's strides.
+        generator[0].to(memory_format=torch.contiguous_format)
     of_generator, of_discriminator = Optimizer(trial, generator), Optimizer(trial, trunk, last, vectors)
     augment = Augmentation(trial)
     labels = F.one_hot(torch.arange(trial.most_rows) % trial.classes, trial.classes).float().to(trial.device)

@@ -12,6 +12,7 @@ from collections import defaultdict
 from typing import Any
 
 import torch
+import torch._inductor.config
 from gpu_training import GpuTraining
 from parts import Trial
 from torch.profiler import DeviceType, ProfilerActivity, profile
@@ -24,6 +25,8 @@ class Peer:
         options = {"device": "cuda", "compiles": way == "compiled", "captures": way != "eager"}
         if options["compiles"]:
             torch._dynamo.config.recompile_limit = 64  # each shape and domain has its own code
+            # With PyTorch 2.11, Inductor's own layouts fail an assertion on strides; see create_classes.
+            torch._inductor.config.layout_optimization = False
         if options["captures"]:
             torch.cuda.set_stream(torch.cuda.Stream())  # the default stream can't be captured
         self.trainings = {

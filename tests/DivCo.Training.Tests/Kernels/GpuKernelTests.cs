@@ -143,8 +143,7 @@ public sealed class GpuKernelTests
 
     /// <summary>Local memory and calls would be slow, and atomics would make the order of sums vary.</summary>
     [Fact]
-    [Trait("speed", "slow")]
-    public void The_PTX_has_wide_accesses_and_no_local_memory() => Assert.All(GpuKernel.All, kernel =>
+    public void The_shipped_PTX_has_wide_accesses_and_no_local_memory() => Assert.All(GpuKernel.All, kernel =>
         {
             Assert.Contains($".entry {kernel.Name}(", kernel.Ptx, StringComparison.Ordinal);
             Assert.DoesNotMatch(@"\.local|\scall|\satom\.|\sred\.", kernel.Ptx);

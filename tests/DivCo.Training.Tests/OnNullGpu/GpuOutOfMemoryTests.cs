@@ -12,32 +12,44 @@ namespace DivCo.Training.Tests.OnNullGpu;
 /// <summary>Tests that nothing is kept that a GPU computes after an allocation has failed, even if somebody has caught the error.</summary>
 public sealed class GpuOutOfMemoryTests : NullGpuTest
 {
-    [Theory]
-    [InlineData("norms", 0)]
-    [InlineData("norms", 1)]
-    public void A_GPU_that_runs_short_in_a_step_saves_the_step_before(string name, int update)
+    [Fact]
+    public void A_GPU_that_runs_short_before_a_replay_saves_the_step_before()
     {
-        var trial = GpuTrial.Create(name);
+        var trial = GpuTrial.Create("norms");
         var config = trial.Config with { ReportEvery = 2 };
         using var undisturbed = new TrainingFolder();
         using var reference = new BuiltInReplica(config, trial.Data, Gpu(1));
         Ranks.Run(1, alone => Train(undisturbed.Rank(reference, alone) with { EndsAfter = 3 }));
-        var expected = undisturbed.Written[^1].Manifest;
 
         using var folder = new TrainingFolder();
         using var replica = new BuiltInReplica(config, trial.Data, Gpu(0));
-        var shortAt = reference.Updates + update;
         Assert.Throws<GpuOutOfMemoryException>(() =>
             Ranks.Run(1, alone =>
-                Train(folder.Rank(replica, alone) with { StopRequested = () => RunShortAt(replica, shortAt) })
+                Train(folder.Rank(replica, alone) with { StopRequested = () => RunShortAt(replica, reference.Updates) })
             )
         );
-        Assert.Equal(shortAt, replica.Updates);
+        Assert.Equal(reference.Updates, replica.Updates);
+        AssertSavesThirdStep(replica, folder, undisturbed.Written[^1].Manifest);
+    }
 
-        Assert.True(replica.ReturnToCompleteStep());
-        var saved = Ranks.Run(1, alone => TrainingLoop.SaveAlone(folder.Rank(replica, alone)))[0].Manifest;
-        Assert.Equal((3, expected.StateSha256), (saved.Step, saved.StateSha256));
-        Assert.Equal(Losses(expected), Losses(saved));
+    /// <summary>A replay has no middle, so this test runs ordinary steps.</summary>
+    [Theory]
+    [InlineData("norms", 1)]
+    public void A_GPU_that_runs_short_in_a_step_saves_the_step_before(string name, int update)
+    {
+        var trial = GpuTrial.Create(name);
+        using var undisturbed = new TrainingFolder();
+        using var reference = new BuiltInReplica(trial.Config, trial.Data, Gpu(1));
+        RunOrdinarySteps(reference, undisturbed, count: 3, () => false);
+
+        using var folder = new TrainingFolder();
+        using var replica = new BuiltInReplica(trial.Config, trial.Data, Gpu(0));
+        var shortAt = reference.Updates + update;
+        Assert.Throws<GpuOutOfMemoryException>(() =>
+            RunOrdinarySteps(replica, folder, count: 4, () => RunShortAt(replica, shortAt))
+        );
+        Assert.Equal(shortAt, replica.Updates);
+        AssertSavesThirdStep(replica, folder, Save(reference, undisturbed));
     }
 
     [Theory]
@@ -101,6 +113,29 @@ public sealed class GpuOutOfMemoryTests : NullGpuTest
 
     private static TrainingOutcome Train(TrainingRun run) =>
         TrainingLoop.Run(run, TestContext.Current.CancellationToken);
+
+    private static void RunOrdinarySteps(BuiltInReplica replica, TrainingFolder folder, int count, Func<bool> stops) =>
+        Ranks.Run(1, alone =>
+        {
+            using var steps = replica.OpenSteps(folder.Rank(replica, alone));
+            while (replica.Step < count)
+            {
+                steps.Run(stops, TestContext.Current.CancellationToken);
+            }
+
+            return replica.Step;
+        });
+
+    private static CheckpointManifest Save(BuiltInReplica replica, TrainingFolder folder) =>
+        Ranks.Run(1, alone => TrainingLoop.SaveAlone(folder.Rank(replica, alone)))[0].Manifest;
+
+    private static void AssertSavesThirdStep(BuiltInReplica replica, TrainingFolder folder, CheckpointManifest expected)
+    {
+        Assert.True(replica.ReturnToCompleteStep());
+        var saved = Save(replica, folder);
+        Assert.Equal((3, expected.StateSha256), (saved.Step, saved.StateSha256));
+        Assert.Equal(Losses(expected), Losses(saved));
+    }
 
     /// <summary>Lets an allocation fail unseen if the replica has made this many updates. Returns false, so it can stand in for a request to stop.</summary>
     private static bool RunShortAt(BuiltInReplica replica, long updates)

@@ -37,7 +37,7 @@ public sealed class GpuTrainingTests : NullGpuTest
         // The tiniest networks amplify rounding in each update: that of reflection padding, whose gradients a GPU adds in another order, and that of
         // bf16. There, the U-Net's losses differ by 6 % after an update, and by 0.1 % without one. The gradient of a bias before a norm is only
         // rounding on a CPU, and 0 with our kernels for GPUs, but the features of pairs contain such biases.
-        var dropsBiases = GpuPreview.IsOn && config.Paired is not null && trial != "modulated";
+        var dropsBiases = config.Paired is not null && trial != "modulated";
         if (config.Unpaired is not null || dropsBiases || (trial, precision) is ("modulated", Precision.Bf16))
         {
             config = config with { Optimizer = config.Optimizer with { LearningRate = 1e-20 } };

@@ -92,36 +92,6 @@ public sealed class ComputeDeviceTests(ITestOutputHelper output)
     }
 
     /// <summary>On GPUs, libtorch's reflection padding has no deterministic gradient, so DivCo joins mirrored strips instead.</summary>
-    [Theory]
-    [InlineData(1, 5, 3)]
-    [InlineData(3, 7, 6)]
-    [InlineData(1, 3, 2)]
-    public void Reflection_of_narrow_images_equals_that_of_the_kernel(int pixels, int height, int width)
-    {
-        using var scope = NewDisposeScope();
-        var values = ComputeDevice
-            .Cpu.From<double>(
-                [.. Enumerable.Range(0, 2 * 3 * height * width).Select(i => (double)i)],
-                2,
-                3,
-                height,
-                width
-            )
-            .sin();
-        var one = values.clone().requires_grad_();
-        var other = values.clone().requires_grad_();
-        var expected = Layers.PadReflected(one, pixels);
-        var weights = expected.detach().cos();
-        autograd.backward([expected], [weights], inputs: [one]);
-        var actual = Layers.PadNarrow(other, pixels);
-        autograd.backward([actual], [weights], inputs: [other]);
-
-        Assert.Equal(expected.data<double>().ToArray(), actual.data<double>().ToArray());
-        Assert.All(one.grad!.data<double>().ToArray().Zip(other.grad!.data<double>().ToArray()), pair =>
-            Assert.Equal(pair.First, pair.Second, 1e-12)
-        );
-    }
-
     [Fact]
     public void A_training_in_bfloat16_is_another_one_and_the_same_for_any_number_of_workers()
     {

@@ -31,7 +31,7 @@ public sealed class DeviceNoiseTests
 
         using var scope = NewDisposeScope();
         var key = device.Upload(DeviceNoise.CreateKey(seed, step));
-        var actual = DeviceNoise.Draw(device, key, StreamPurpose.ContentNoise, first, samples, indices, length);
+        var actual = DeviceNoise.Draw(key, StreamPurpose.ContentNoise, first, samples, indices, length);
         Assert.Equal([indices, samples, length], actual.shape);
         Assert.All(expected.Zip(ComputeDevice.Read<float>(actual)), pair =>
             Assert.InRange(pair.Second, MathF.BitDecrement(pair.First), MathF.BitIncrement(pair.First))

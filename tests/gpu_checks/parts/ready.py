@@ -21,8 +21,6 @@ def check_devices(workspace: Workspace) -> str:
         f"Linux {platform.release()}",
         f"{machine.devices['cpu']['threads']} threads of {machine.devices['cpu']['model']}",
     ]
-    if workspace.settings.environment.get("DIVCO_GPU_PREVIEW") == "1":
-        facts.append("DIVCO_GPU_PREVIEW=1")
     return "; ".join(facts)
 
 

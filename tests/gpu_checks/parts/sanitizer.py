@@ -8,6 +8,7 @@ from collections.abc import Callable
 from gpu_checks import sweeps
 from gpu_checks.parts import hashes
 from gpu_checks.row import Failure, Json, Row, Skip
+from gpu_checks.settings import REPOSITORY
 from gpu_checks.workspace import Workspace
 
 # libtorch and divco try some calls that may fail, so an error of the API isn't a fault.
@@ -25,12 +26,19 @@ def describe_domains(workspace: Workspace) -> Json:
     return hashes.create_pairs(workspace, "unpaired", 32) | {"model": {"width": 4}, "batch_size": 1}
 
 
+def read_allocator_settings() -> dict[str, str]:
+    """Without these variables, divco restarts itself with them, and the sanitizer doesn't work across that."""
+    lines = (REPOSITORY / "src/DivCo.Platform/malloc.env").read_text().split()
+    return dict(line.split("=") for line in lines)
+
+
 def check(describe: Callable[[Workspace], Json], workspace: Workspace) -> str:
     if not shutil.which(SANITIZER[0]):
         raise Skip("compute-sanitizer is not installed; it's part of the CUDA toolkit")
     trial = describe(workspace) | {"steps": 2, "negatives": 2, "contrast_every": 1}
     file = sweeps.write_sweep(workspace, "tiny", trial)
-    process = workspace.start("sanitizer", *SANITIZER, *sweeps.create_run_command(workspace, file))
+    command = sweeps.create_run_command(workspace, file)
+    process = workspace.start("sanitizer", *SANITIZER, *command, **read_allocator_settings())
     workspace.wait(process)
 
     text = process.read_output() + process.read_errors()

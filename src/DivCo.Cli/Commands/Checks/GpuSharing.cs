@@ -17,14 +17,8 @@ internal sealed record SharingRoom(int Trials, int Gpus, long FreeGpuBytes, int 
     /// <summary>The trials plan for half of the memory. Evaluations need more than steps, and other programs may come.</summary>
     private const int Margin = 2;
 
-    /// <summary>True if each trial replays graphs in a stream of its own.</summary>
-    public bool HasStreams { get; init; } = GpuPreview.IsOn;
-
-    /// <summary>In one stream, more than three gain nothing.</summary>
-    private int MostOnGpu => HasStreams ? 16 : 3;
-
-    /// <summary>One core prepares a trial's inputs and checkpoints. Without graphs, another one launches its kernels.</summary>
-    private int CoresOfTrial => HasStreams ? 1 : 2;
+    /// <summary>On an H200, 8 small trials together are 2.25 times as fast as one, and 16 only 2.28 times.</summary>
+    private const int MostOnGpu = 8;
 
     /// <summary>Returns the number of devices on all GPUs together, at least one for each.</summary>
     /// <param name="gpuBytes">The memory that the largest trial needs on its GPU.</param>
@@ -32,14 +26,16 @@ internal sealed record SharingRoom(int Trials, int Gpus, long FreeGpuBytes, int 
     public int CountDevices(long gpuBytes, long hostBytes)
     {
         var onGpu = Math.Min(MostOnGpu, FreeGpuBytes / (Margin * gpuBytes));
-        long[] limits = [Trials, Gpus * onGpu, Cores / CoresOfTrial, HostBytes / Math.Max(1, Margin * hostBytes)];
+
+        // Each trial needs a core, which prepares its inputs and checkpoints.
+        long[] limits = [Trials, Gpus * onGpu, Cores, HostBytes / Math.Max(1, Margin * hostBytes)];
         return (int)Math.Clamp(limits.Min(), Gpus, DeviceChoice.MaxDevices);
     }
 }
 
 /// <summary>
-/// The plan to train several trials of a search on each GPU. A small trial waits for the host that launches its kernels, and leaves most of the GPU
-/// idle. The plan only holds for the server's first process. A lack of memory ends that process, and the trials then go on with a GPU each.
+/// The plan to train several trials of a search on each GPU. The kernels of a small trial leave most of the GPU idle.
+/// The plan only holds for the server's first process. A lack of memory ends that process, and the trials then go on with a GPU each.
 /// </summary>
 internal sealed class GpuSharing(DeviceChoice gpus, int devices, Terminal terminal)
 {

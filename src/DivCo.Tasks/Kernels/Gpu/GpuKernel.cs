@@ -1,3 +1,4 @@
+using System.Text.Json;
 using ILGPU;
 using ILGPU.Backends.EntryPoints;
 using ILGPU.Backends.PTX;
@@ -8,19 +9,17 @@ using ILGPU.Runtime.Cuda;
 namespace DivCo.Tasks.Kernels;
 
 /// <summary>A method that runs on a GPU, in each thread of each block. It has one argument, and uses no atomics.</summary>
-internal sealed class GpuKernel
+internal sealed class GpuKernel(string name, Delegate method)
 {
     /// <summary>The most threads of a block.</summary>
     public const int MostThreads = 512;
 
-    private readonly Lazy<string> _ptx;
-
-    public GpuKernel(string name, Delegate method)
+    /// <summary>The PTX of all kernels by their names. The build writes this file: see <c>.build/TranslateKernels.cs</c>.</summary>
+    private static readonly Lazy<Dictionary<string, string>> _shipped = new(() =>
     {
-        Name = name;
-        Method = method;
-        _ptx = new(Translate);
-    }
+        using var file = File.OpenRead(Path.Combine(AppContext.BaseDirectory, "gpu-kernels.json"));
+        return JsonSerializer.Deserialize<Dictionary<string, string>>(file)!;
+    });
 
     public static GpuKernel Philox { get; } = new("divco_philox", PhiloxKernel.Run);
 
@@ -28,14 +27,15 @@ internal sealed class GpuKernel
     [Philox, .. NormKernels.All.SelectMany(kernels => (GpuKernel[])[kernels.Forward, kernels.Backward])];
 
     /// <summary>The name in profiles and in errors.</summary>
-    public string Name { get; }
+    public string Name => name;
 
-    public Delegate Method { get; }
+    public Delegate Method => method;
 
     /// <summary>The method in PTX, with the entry <see cref="Name"/>. The driver compiles that for any GPU from Maxwell on.</summary>
-    public string Ptx => _ptx.Value;
+    public string Ptx => _shipped.Value[Name];
 
-    private string Translate()
+    /// <summary>Translates the method to PTX. That takes seconds, so only the build does it.</summary>
+    public string Translate()
     {
         using var context = Context.Create(builder =>
         {

@@ -42,6 +42,10 @@ internal static class GpuKernelCheck
         {
             return $"divco's kernels can't run: {TorchError.Describe(e)}";
         }
+        catch (FileNotFoundException e)
+        {
+            return $"{e.FileName} is missing; install divco again";
+        }
     }
 
     /// <returns>A description of the first wrong result. Null if all are correct.</returns>

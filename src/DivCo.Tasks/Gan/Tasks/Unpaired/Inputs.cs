@@ -224,7 +224,6 @@ internal sealed class StepInputs(GanTask task, ImageDomains dataset, ContentEnco
         ];
         return DeviceNoise
             .Draw(
-                task.Device,
                 key,
                 StreamPurpose.ContentNoise,
                 slice * Samples,
