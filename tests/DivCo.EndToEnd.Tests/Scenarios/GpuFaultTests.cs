@@ -5,6 +5,9 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Commands on a machine whose GPUs others use too, and on GPUs that fail.</summary>
 public sealed class GpuFaultTests
 {
+    /// <summary>A fault in the first step. The checks of a GPU that is opened take about 190 launches.</summary>
+    private const string IllegalAccess = "launch:700:380";
+
     [Fact]
     public async Task A_run_opens_only_the_chosen_GPUs_and_continues_in_a_new_process_after_a_lack_of_memory()
     {
@@ -43,7 +46,7 @@ public sealed class GpuFaultTests
     public async Task A_trial_that_keeps_losing_its_GPU_fails_with_the_error_of_CUDA()
     {
         await using var scenario = CreateScenario();
-        scenario.Environment["NULLGPU_FAIL"] = "launch:700:200";
+        scenario.Environment["NULLGPU_FAIL"] = IllegalAccess;
         scenario.Write("sweep.yaml", Specs.Tiny(steps: 2, workers: 1));
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:1", "--output", "json");
         result.MustEndWith(1);
@@ -66,7 +69,7 @@ public sealed class GpuFaultTests
         string[] run = ["run", "sweep.yaml", "--devices", "cuda:1", "--output", "json"];
         var undisturbed = Hashes.From(await scenario.Run([.. run, "--results", "elsewhere"]));
 
-        scenario.Environment["NULLGPU_FAIL"] = "launch:700:200";
+        scenario.Environment["NULLGPU_FAIL"] = IllegalAccess;
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var result = await scenario.Run(run);
         Assert.Equal(undisturbed, Hashes.From(result));

@@ -79,23 +79,24 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         );
     }
 
+    /// <summary>A replay has no middle, but a trial captures no graph for the second of two steps.</summary>
     [Fact]
     public async Task A_run_saves_the_step_before_an_oom()
     {
         await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 8));
+        scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 2));
         scenario.Environment["NULLGPU_TRACE"] = "1";
         var undisturbed = Hashes.From(
             await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0", "--results", "elsewhere", "--output", "json")
         );
         scenario.Environment.Remove("NULLGPU_TRACE");
 
-        scenario.Environment["NULLGPU_FAIL"] = ChooseFault(scenario, gpu: 0);
+        scenario.Environment["NULLGPU_FAIL"] = ChooseFault(scenario, gpu: 0, updates: 3);
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0", "--output", "json");
         output.WriteLine(result.Errors);
         Assert.Equal(undisturbed, Hashes.From(result));
-        Assert.Mentions(result.Errors, "ran out of memory", "from the checkpoint step-000003");
+        Assert.Mentions(result.Errors, "ran out of memory", "from the checkpoint step-000001");
     }
 
     /// <summary>The leader's server has the job's records, so the follower is without them for a moment.</summary>
@@ -111,7 +112,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
         scenario.Environment.Remove("NULLGPU_TRACE");
 
         string[] faults = ["", ""];
-        faults[shortTask] = ChooseFault(scenario, gpu: shortTask);
+        faults[shortTask] = ChooseFault(scenario, gpu: shortTask, UpdatesBeforeFault);
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var tasks = await RunJob(scenario, job: 7, faults);
 
@@ -168,13 +169,13 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Returns the NULLGPU_FAIL with which a GPU lacks memory in the middle of step 4, after the discriminator's update.
+    /// Returns the NULLGPU_FAIL with which a GPU lacks memory soon after this many updates. An odd number is the middle of a step.
     /// It needs the trace of an undisturbed run with a process for each GPU, because each process counts all its launches.
     /// </summary>
-    private static string ChooseFault(Scenario scenario, int gpu)
+    private static string ChooseFault(Scenario scenario, int gpu, int updates)
     {
         var log = scenario.GpuLog.Events;
-        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(UpdatesBeforeFault - 1);
+        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(updates - 1);
         var before = log.TakeWhile(entry => entry != update).Count(IsLaunch);
 
         // cuDNN and cuBLAS report a failed launch as an error of their own, so take one of libtorch's kernels.

@@ -29,8 +29,8 @@ public sealed class GpuSharingTests(ITestOutputHelper output)
         Assert.Equal(alone.Hashes, shared.Hashes);
         Assert.Contains("a0a0a0a0-3", ReadServerLog("shared"), StringComparison.Ordinal);
 
-        // The measurement launches fewer kernels than this, and the trials many more.
-        scenario.Environment["NULLGPU_FAIL"] = "elementwise:2:2500";
+        // The measurement launches fewer kernels than this, and the trials launch more before they have their graphs.
+        scenario.Environment["NULLGPU_FAIL"] = "elementwise:2:1200";
         scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
         var disturbed = await Train("disturbed");
         Assert.Mentions(disturbed.Errors, Shared, "ran out of memory", "each trial has its own GPU");
