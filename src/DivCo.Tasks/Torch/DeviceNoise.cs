@@ -20,14 +20,7 @@ internal static class DeviceNoise
     /// <param name="first">Position of the first sample in the global batch.</param>
     /// <param name="indices">Number of vectors for each sample.</param>
     /// <returns>[indices, samples, length], float32.</returns>
-    public static Tensor Draw(
-        Tensor key,
-        StreamPurpose purpose,
-        int first,
-        int samples,
-        int indices,
-        int length
-    )
+    public static Tensor Draw(Tensor key, StreamPurpose purpose, int first, int samples, int indices, int length)
     {
         var pairs = (length + 1) / 2;
         using var uniform = PhiloxOperator.Apply(key, purpose, first, samples, indices, pairs);
