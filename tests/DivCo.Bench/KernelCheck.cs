@@ -3,8 +3,6 @@ using System.Diagnostics;
 using DivCo.Cli.Output;
 using DivCo.Engine.RandomNumbers;
 using DivCo.Formats;
-using DivCo.Platform;
-using DivCo.Tasks.Kernels;
 using DivCo.Tasks.Torch;
 using TorchSharp;
 using static TorchSharp.torch;

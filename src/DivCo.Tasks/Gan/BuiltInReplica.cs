@@ -2,7 +2,6 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;

@@ -3,7 +3,6 @@ using DivCo.Collectives;
 using DivCo.Collectives.Exchange;
 using DivCo.Engine.Checkpoints;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Torch;
 using DivCo.Training.Tests.Gan.Paired;
