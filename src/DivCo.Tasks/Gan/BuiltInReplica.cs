@@ -2,7 +2,6 @@ using DivCo.Engine.Checkpoints;
 using DivCo.Engine.Diagnosis;
 using DivCo.Engine.Training;
 using DivCo.Images;
-using DivCo.Platform;
 using DivCo.Sweeps.Settings;
 using DivCo.Tasks.Data;
 using DivCo.Tasks.Evaluation;
@@ -88,7 +87,7 @@ public sealed class BuiltInReplica : Replica
     public override IStepRunner OpenSteps(TrainingRun run)
     {
         TorchRuntime.EnterThread();
-        return Device.Gpu is not null && run.Communicator.Size == 1 && GpuPreview.IsOn
+        return Device.Gpu is not null && run.Communicator.Size == 1
             ? new SingleGpuSteps(EnsureState(), run.Communicator, run.ActivationMemory, failure =>
                 _graphFailure = failure
             )

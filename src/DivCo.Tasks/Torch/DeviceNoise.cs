@@ -20,21 +20,10 @@ internal static class DeviceNoise
     /// <param name="first">Position of the first sample in the global batch.</param>
     /// <param name="indices">Number of vectors for each sample.</param>
     /// <returns>[indices, samples, length], float32.</returns>
-    public static Tensor Draw(
-        ComputeDevice device,
-        Tensor key,
-        StreamPurpose purpose,
-        int first,
-        int samples,
-        int indices,
-        int length
-    )
+    public static Tensor Draw(Tensor key, StreamPurpose purpose, int first, int samples, int indices, int length)
     {
         var pairs = (length + 1) / 2;
-        using var uniform =
-            device.IsCpu || GpuKernels.RunOn(key.device_type)
-                ? PhiloxOperator.Apply(key, purpose, first, samples, indices, pairs)
-                : ComposedPhilox.Apply(device, key, purpose, first, samples, indices, pairs);
+        using var uniform = PhiloxOperator.Apply(key, purpose, first, samples, indices, pairs);
 
         // The normal number is the quantile at u: sqrt(2) * erfinv(2 u - 1).
         return uniform.erfinv_().mul_(_sqrt2).to(float32).narrow(2, 0, length);
