@@ -12,7 +12,7 @@ from collections import Counter
 import results
 
 # Before you raise a budget, see why the calls need their own processes, or why their hosts end.
-BUDGETS = {"ci": 100000, "long": 100000, "all": 100000, "release": 100000}
+BUDGETS = {"ci": 250, "long": 1000, "all": 1200, "release": 1300}
 
 
 def main(folder, mode=None):

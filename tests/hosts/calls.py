@@ -17,8 +17,8 @@ READ_ONCE = (
 )
 """The starts of the variables that a process only reads once. A hosted call has the pool's values."""
 
-READ_BY_PYTORCH = ("ATEN_", "CUBLAS_", "DNNL_", "KMP_", "MKL_", "ONEDNN_", "PYTORCH_", "TORCH")
-READ_BY_PYTHON = ("OMP_", "OPENBLAS_", "PYTHON", *READ_BY_PYTORCH)
+READ_BY_KERNELS = ("ATEN_", "CUBLAS_", "DNNL_", "KMP_", "MKL_", "ONEDNN_")
+READ_BY_PYTHON = ("OMP_", "OPENBLAS_", "PYTHON", "PYTORCH_", "TORCH", *READ_BY_KERNELS)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -88,7 +88,7 @@ def choose_kind(call: Call, usual: Call) -> Kind | str:
     `usual` has the variables and the surroundings with which hosts start.
     """
     is_divco = os.path.basename(call.program) == "divco"
-    fixed = (*READ_ONCE, *READ_BY_PYTORCH, "DIVCO_CPU_INSTRUCTIONS") if is_divco else READ_ONCE
+    fixed = (*READ_ONCE, *READ_BY_KERNELS, "DIVCO_CPU_INSTRUCTIONS") if is_divco else READ_ONCE
     changed = select(call.variables, fixed).items() ^ select(usual.variables, fixed).items()
     changed |= call.surroundings.items() ^ usual.surroundings.items()
     text = "".join([call.folder, *call.arguments, *call.variables, *call.variables.values()])

@@ -178,4 +178,4 @@ def remote_server(shared_folder):
 @pytest.fixture
 def no_generators_of_libraries(monkeypatch):
     """Leaves out a worker's search of all imported modules for generators, which is much of a tiny trial's time."""
-    monkeypatch.setattr("divco._child.training.generators._search_modules", list)
+    monkeypatch.setattr("divco._child.process.generators._search_modules", list)

@@ -15,7 +15,7 @@ from concurrent.futures import ProcessPoolExecutor
 import stand_in
 import torch
 from divco._bundle import bundle, packing
-from divco._child.training import generators
+from divco._child.process import generators
 from divco._child.worker import Worker
 
 HEAD = """

@@ -26,7 +26,7 @@ slow = functools.partial(pytest.param, marks=pytest.mark.slow)
 @pytest.fixture
 def in_forks(monkeypatch):
     """The search for generators reads every imported module, which takes a third of a fork's time."""
-    monkeypatch.setattr("divco._child.training.generators._search_modules", list)
+    monkeypatch.setattr("divco._child.process.generators._search_modules", list)
 
 
 @pytest.fixture

@@ -8,7 +8,18 @@ import divco
 import pytest
 
 PACKAGE = pathlib.Path(divco.__path__[0])
-CHILD_PARTS = ["handlers", "checks", "evaluation", "stepping", "data", "training", "files", "process", "patches"]
+CHILD_PARTS = [
+    "handlers",
+    "checks",
+    "evaluation",
+    "stepping",
+    "state",
+    "data",
+    "training",
+    "files",
+    "process",
+    "patches",
+]
 """Each part may import only itself and those after it."""
 
 

@@ -21,7 +21,7 @@ import pytest
 import torch
 from divco._child.data.examples import Reader, Task, read_apart
 from divco._child.process import forks, signals
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._core.errors import StepError
 from fed_steps import create_main, run_trial, select, shorten
 from torch import nn

@@ -15,7 +15,7 @@ import workspace
 from assertions import assert_mentions
 from divco._child.data.examples import Reader, Task, read_apart
 from divco._child.process import interruption
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._child.worker import Worker
 from torch.utils.data import DataLoader
 from trials import list_trials

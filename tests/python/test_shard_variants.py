@@ -65,7 +65,7 @@ def late_import(monkeypatch):
 @pytest.fixture(autouse=True)
 def no_generators_in_modules(monkeypatch):
     """The search for them reads every imported module, which takes a third of a fork's time."""
-    monkeypatch.setattr("divco._child.training.generators._search_modules", list)
+    monkeypatch.setattr("divco._child.process.generators._search_modules", list)
 
 
 def train(kind, shards, audits=()):

@@ -15,8 +15,8 @@ import pytest
 import torch
 import workspace
 from divco._child.data import batch_values
+from divco._child.process.generators import Generators
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.generators import Generators
 from divco._child.training.loop import gradient_mean
 from divco._core import audit_events
 from divco._core.errors import StepError

@@ -17,8 +17,8 @@ import torch._dynamo
 from divco._bundle import bundle, log_files, stored_files
 from divco._child.files import hooks, scope
 from divco._child.process.device import Device
+from divco._child.process.generators import Generators
 from divco._child.training.exchange import process_group
-from divco._child.training.generators import Generators
 from divco._child.training.seeds import seed_globals
 from divco._child.worker import Worker
 from divco._core import messages, placement, switches

@@ -9,7 +9,7 @@ from typing import Any
 import numpy
 from torch import Tensor
 
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._core.errors import StepError
 from divco._core.fixed_data import SET_EPOCH_ADVICE
 from divco._state import object_graph, objects, tables

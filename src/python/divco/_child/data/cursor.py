@@ -9,7 +9,7 @@ from divco._child.data.data_objects import DataObjects
 from divco._child.data.passes import IndexedPasses, Item, create_passes
 from divco._child.data.position import Position
 from divco._child.data.source import Source
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core.errors import StepError
 
 

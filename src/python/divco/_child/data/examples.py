@@ -21,7 +21,7 @@ from torch.utils.data import DataLoader, Dataset, get_worker_info
 from divco._child.data import persistent_workers
 from divco._child.data.position import Kept
 from divco._child.process import forks, signals, slow_reads
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core import switches
 from divco._core.errors import (
     CollateError,

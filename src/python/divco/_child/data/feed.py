@@ -19,7 +19,7 @@ from divco._child.data.cursor import Cursor, Plan, Taken
 from divco._child.data.data_objects import DataObjects, Effects
 from divco._child.data.position import Kept, Position, Progress
 from divco._child.data.source import Source
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core.progress import report as report_progress
 from divco._core.replacing import NOTHING, Replacing
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from divco._child.data.position import Note
 from divco._child.process import user_warnings
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core import progress
 from divco._core.replacing import NOTHING
 

@@ -9,8 +9,8 @@ from divco._child.data.loader_inputs import LoaderInputs
 from divco._child.data.planning import Conditions, Planner
 from divco._child.data.samples import Samples
 from divco._child.data.source import Source
+from divco._child.process.generators import GLOBAL, Generators, States
 from divco._child.training.exchange.collectives import Collectives
-from divco._child.training.generators import GLOBAL, Generators, States
 from divco._child.training.seeds import SetupSeeds
 from divco._child.training.step import Step
 from divco._core import messages

@@ -22,7 +22,7 @@ from divco._child.data.iteration import Iteration
 from divco._child.data.position import Kept, Position
 from divco._child.data.source import Source
 from divco._child.process import forks, slow_reads, user_warnings
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core.errors import (
     LoaderError,
     MissingRowError,

@@ -24,7 +24,7 @@ from divco._child.data.data_objects import DataObjects
 from divco._child.data.position import Kept
 from divco._child.data.source import Source
 from divco._child.process import slow_reads
-from divco._child.training.generators import Generators, States
+from divco._child.process.generators import Generators, States
 from divco._core import switches
 from divco._state.captured import format_tree, parse_tree
 from divco._state.found import Saved

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import torch
 from torch import Tensor
 
-from divco._child.training.generators import States
+from divco._child.process.generators import States
 from divco._core import tensors
 from divco._state.captured import format_tree, parse_tree, refusing_damage
 from divco._state.found import FEED, Saved

@@ -33,7 +33,7 @@ from divco._child.data.iteration import Iteration
 from divco._child.data.passes import create_passes
 from divco._child.data.position import Position
 from divco._child.data.source import Source
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._core import progress, tensors
 from divco._core.batch import name_values
 from divco._core.errors import MissingError, RowError

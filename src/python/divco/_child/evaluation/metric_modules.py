@@ -13,7 +13,7 @@ from divco import metrics
 from divco._bundle import bundle
 from divco._child.process.backend_flags import Switches
 from divco._child.process.device import Device
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._core import messages, tensors
 from divco._core.errors import StepError
 

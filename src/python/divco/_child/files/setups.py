@@ -20,7 +20,7 @@ from divco._child.files.scope import Scope
 from divco._child.files.store import SHARED
 from divco._child.files.view import View
 from divco._child.process import user_warnings
-from divco._child.training.generators import Generators
+from divco._child.process.generators import Generators
 from divco._core.audit_events import pausing
 
 _MOST_ORDERED_PATHS = 256

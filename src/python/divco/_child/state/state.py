@@ -19,8 +19,8 @@ from divco._child.data.feed import Feed
 from divco._child.process import host_memory
 from divco._child.state import serialization, shard_parts, shared_tensors
 from divco._child.state.found_state import FoundState
-from divco._child.state.leftovers import GRADIENTS
 from divco._child.training import finite
+from divco._child.training.leftovers import GRADIENTS
 from divco._child.training.optimizers import AVERAGE, Entry, Optimizers
 from divco._child.training.step import Step
 from divco._core import messages, split, tensors

@@ -8,7 +8,7 @@ from divco._child.data.batch_values import copy_batch
 from divco._child.data.cursor import Taken
 from divco._child.data.examples import Reader, Task, read_apart
 from divco._child.data.feed import Feed
-from divco._child.training.generators import States
+from divco._child.process.generators import States
 from divco._core.batch import create_batch, name_values
 
 _KEPT_STEPS = 68

@@ -14,7 +14,7 @@ from unittest import mock
 import numpy
 import torch
 
-from divco._child.training.generators import GLOBAL, Generators
+from divco._child.process.generators import GLOBAL, Generators
 from divco._core import messages, tensors
 from divco._state import object_graph
 

@@ -11,8 +11,8 @@ from torch import Tensor, nn
 
 from divco._bundle.pickling import list_hooks
 from divco._child.patches.fsdp import Units
-from divco._child.state.leftovers import Leftovers, find_wrappers
 from divco._child.training.exchange import process_group
+from divco._child.training.leftovers import Leftovers, find_wrappers
 from divco._child.training.split_weights import SplitWeights
 from divco._core import tensors
 from divco._core.compiled import join, name_buffers, name_parameters, unwrap

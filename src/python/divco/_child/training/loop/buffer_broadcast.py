@@ -13,8 +13,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from divco._child.state.leftovers import Leftovers
 from divco._child.training.exchange.collectives import Collectives, untraced
+from divco._child.training.leftovers import Leftovers
 from divco._child.training.step import CONSTANT, Buffer, Step
 from divco._core import gradient_sync, tensors
 from divco._core.placement import prevent_compiling

@@ -17,9 +17,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from divco._child.state.leftovers import Leftovers
 from divco._child.training.exchange.collectives import Collectives, untraced
 from divco._child.training.exchange.link import Link
+from divco._child.training.leftovers import Leftovers
 from divco._core import gradient_sync
 from divco._core.replacing import NOTHING, Replacing
 
