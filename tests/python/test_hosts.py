@@ -81,7 +81,7 @@ class TestHostedCalls:
         page.terminate()
         workspace.wait_for_exit(page)
 
-        assert page.returncode == 0
+        assert page.returncode == 130  # the code of a cancelled command
         assert page.stdout.read() == b""
         assert pathlib.Path(f"/proc/{host}/cmdline").read_bytes()
 
