@@ -72,7 +72,8 @@ static _Noreturn void end_with(int status, const sigset_t *blocked) {
     _exit(status);
 }
 
-static _Noreturn void stand_in(int pool) {
+// Returns only if the pool has ended.
+static void stand_in(int pool) {
     sigset_t signals = list_signals();
     sigprocmask(SIG_BLOCK, &signals, NULL);
     struct pollfd sources[] = {{.fd = pool, .events = POLLIN}, {.fd = signalfd(-1, &signals, 0), .events = POLLIN}};
@@ -85,12 +86,14 @@ static _Noreturn void stand_in(int pool) {
         struct signalfd_siginfo received;
         if (sources[0].revents) {
             int status;
-            end_with(recv(pool, &status, sizeof status, 0) == sizeof status ? status : POOL_HAS_ENDED, &signals);
+            if (recv(pool, &status, sizeof status, 0) != sizeof status) {
+                return;
+            }
+            end_with(status, &signals);
         } else if (sources[1].revents && read(sources[1].fd, &received, sizeof received) == sizeof received) {
             send(pool, &(char){received.ssi_signo}, 1, MSG_NOSIGNAL);
         }
     }
-    _exit(POOL_HAS_ENDED);
 }
 
 __attribute__((constructor)) static void visit_pool(int count, char **arguments) {
@@ -101,6 +104,8 @@ __attribute__((constructor)) static void visit_pool(int count, char **arguments)
     if (pool >= 0 && pipe2(lifeline, O_CLOEXEC) == 0) {
         if (offer_call(pool, lifeline[0])) {
             stand_in(pool);
+            close(lifeline[1]); // kills the host
+            _exit(POOL_HAS_ENDED);
         }
         close(lifeline[0]);
         close(lifeline[1]);
