@@ -256,7 +256,7 @@ internal static class TrialLifecycle
         {
             TrialPhase.Running => StopIfStuck(NoteIncident(applied)),
             TrialPhase.Failed => AddFailureKind(applied, state.Quorum, view),
-            _ => applied,
+            TrialPhase.Queued or TrialPhase.Stopped or TrialPhase.Succeeded or TrialPhase.Paused => applied,
         };
 
         var isWaiting = quorum.IsShort || quorum.Reading is not null;

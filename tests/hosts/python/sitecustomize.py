@@ -76,3 +76,6 @@ def serve(channel: socket.socket, added: dict[str, str]) -> None:
 sys.path.remove(os.path.dirname(__file__))
 with socket.socket(fileno=os.dup(0)) as pool:
     serve(pool, import_ahead())
+
+# Otherwise this module would stay imported, and count as a user's code. Python ignores this error.
+raise ImportError(name=__name__)
