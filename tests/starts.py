@@ -1,6 +1,6 @@
-"""Prints how many processes a run has started for divco and its fork server: starts.py FOLDER [MODE]
+"""Prints how many processes a run has started for divco and its fork server: starts.py FOLDER [--budget]
 
-FOLDER has the log of tests/hosts/run. With a mode of tests/run, a count above its budget is recorded as a failed test.
+FOLDER has the log of tests/hosts/run. With --budget, a count above the budget of CI is recorded as a failed test.
 Unlike processor time, the count hardly depends on the machine.
 """
 
@@ -11,22 +11,23 @@ from collections import Counter
 
 import results
 
-# Before you raise a budget, see why the calls need their own processes, or why their hosts end.
-BUDGETS = {"ci": 250, "long": 1000, "all": 1200, "release": 1300}
+# Before you raise this, see why the calls need their own processes, or why their hosts end.
+BUDGET = 200
 
 
-def main(folder, mode=None):
+def main(folder, *options):
+    has_budget = "--budget" in options
     events = results.read(pathlib.Path(folder, "starts.log"))
     starts = sum(event["is_start"] for event in events)
     warm = sum(event["event"].startswith("warm") for event in events)
-    allowed = f", of {BUDGETS[mode]} allowed" if mode else ""
+    allowed = f", of {BUDGET} allowed" if has_budget else ""
     print(f"The tests started {starts} processes of divco and its fork server{allowed}; {warm} calls found a warm one.")
     for name, count in Counter(event["event"] for event in events if "warm" not in event["event"]).most_common(10):
         print(f"{count:8}  {name}")
 
     report = pathlib.Path(folder, "starts.jsonl")
     report.unlink(missing_ok=True)
-    if mode and starts > BUDGETS[mode]:
+    if has_budget and starts > BUDGET:
         error = {"name": "the budget for starts", "text": f"{starts} processes{allowed} by tests/starts.py"}
         report.write_text(json.dumps({"error": error, "end": True}) + "\n")
 

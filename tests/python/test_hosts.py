@@ -108,7 +108,7 @@ def test_a_run_fails_above_its_budget_for_starts(folder, starts, status):
     (folder / "0-tests.jsonl").write_text(json.dumps(record) + "\n")
     (folder / "starts.log").write_text(starts * (json.dumps({"event": "new host: server", "is_start": True}) + "\n"))
 
-    output = subprocess.check_output([sys.executable, TESTS / "starts.py", folder, "ci"], text=True)
+    output = subprocess.check_output([sys.executable, TESTS / "starts.py", folder, "--budget"], text=True)
 
     assert f"started {starts} processes" in output
     assert subprocess.call([sys.executable, TESTS / "results.py", "count", folder, "hash"]) == status
