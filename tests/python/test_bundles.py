@@ -1,10 +1,12 @@
 """Tests the packing of scripts, their identity, and what a new process gets from a bundle."""
 
+import argparse
 import contextlib
 import io
 import json
 import multiprocessing
 import os
+import pickle
 import re
 import shutil
 import subprocess
@@ -164,6 +166,30 @@ for network.named in (ABSENT, Width):
 print(json.dumps({"value": value, "refusals": refusals}))
 """
 
+PICKLING = """
+import json, pickle, divco, torch
+from divco._bundle.packing import Request, pack
+from divco._client.local_worker import LocalWorker
+
+class Corpus:
+    pass
+
+def tokenize():
+    pass
+
+def main():
+    corpus, function = pickle.loads(pickle.dumps((Corpus(), tokenize)))
+    assert (type(corpus), function) == (Corpus, tokenize)
+    return divco.Loop(lambda batch: None)
+
+own = Corpus
+digest = pack(Request(main)).value.rpartition(":")[2]
+worker = LocalWorker()
+with worker.cleanup, open(f"../steps/{digest}.zip", "rb") as file:
+    worker._load_bundle(file.fileno()).create({})
+print(json.dumps(pickle.loads(pickle.dumps(own)) is Corpus is own))
+"""
+
 SETTINGS = """
 import types
 SCALE = 1
@@ -201,6 +227,16 @@ def run_script(code, arguments, folder):
     with contextlib.redirect_stdout(io.StringIO()) as output:
         exec(code, vars(script))
     return output.getvalue()
+
+
+def test_a_parser_from_the_top_of_a_script_still_leaves_out_what_it_suppresses():
+    parser = argparse.ArgumentParser(argument_default=argparse.SUPPRESS)
+    parser.add_argument("--width")
+    file = io.BytesIO()
+    create_pickler_class()(file).dump(parser)
+    sent = pickle.loads(file.getvalue())
+    sent.add_argument("--depth")
+    assert vars(sent.parse_args([])) == {}
 
 
 class InProject:
@@ -349,6 +385,9 @@ class TestNotebooks(InProject):
             """
         assert self.open(packed["value"], code) == [48, 5, {"maxsize": 3, "typed": True}]
         assert [refusal.partition(",")[0] for refusal in packed["refusals"]] == ["ABSENT", "Width"]
+
+    def test_a_setup_that_runs_in_the_scripts_own_process_may_pickle_its_classes_and_functions(self):
+        assert self.fork(PICKLING)
 
     def test_a_value_that_the_caller_assigns_in_an_own_module_is_named(self):
         (self.project / "settings.py").write_text(SETTINGS)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import functools
 import importlib
 import mmap
@@ -11,7 +12,7 @@ import pickle
 import pkgutil
 import sys
 import types
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import IO, Any, ClassVar
 
 import torch
@@ -33,6 +34,13 @@ _GLOBAL_GENERATORS = (("random", "_inst"), ("numpy.random.mtrand", "_rand"), ("t
 
 class _StepEnd(Exception):
     """Marks the place in a pickle at which the step is complete. Its only argument is the step."""
+
+
+class _Suppress:
+    """Arrives as the very string argparse.SUPPRESS. A parser would take a copy of it for an ordinary default."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return pkgutil.resolve_name, ("argparse:SUPPRESS",)
 
 
 class _Locations(dict[Any, str]):
@@ -60,11 +68,18 @@ def save(objects: tuple[Any, Any], file: IO[bytes], name: str) -> None:
         ) from error
 
 
-def load(file: IO[bytes], relocate: Callable[[str], str] | None, needs_data: bool, device: str) -> tuple[Any, Any]:
+def load(
+    file: IO[bytes],
+    relocate: Callable[[str], str] | None,
+    needs_data: bool,
+    device: str,
+    note: Callable[[Iterable[object]], None] = lambda _: None,
+) -> tuple[Any, Any]:
     """Returns the step, and its data or None.
 
     What the step had on any GPU goes to `device`. All else goes to the CPU, where the loaders read the data.
     If their project has moved, `relocate` gets each string, and returns the one to use.
+    `note` gets all objects in the pickle.
     """
     base: Any = pickle.Unpickler if relocate is None else _create_relocating_class(relocate)
     locations = _Locations(device)
@@ -87,6 +102,8 @@ def load(file: IO[bytes], relocate: Callable[[str], str] | None, needs_data: boo
                 return super().load()
             except _StepEnd as end:  # torch.load wouldn't clean up after an exception
                 return end, None
+            finally:
+                note(self.memo.copy().values())
 
     module = types.SimpleNamespace(__name__="pickling", Unpickler=Unpickler)
     end, data = torch.load(file, map_location=locations, weights_only=False, pickle_module=module)
@@ -142,6 +159,9 @@ def create_pickler_class() -> Any:
                 return importlib.import_module, (name,)
             if isinstance(value, pathlib.PurePath):
                 return type(value), (str(value),)  # one string, which `load` can relocate
+            if isinstance(value, (argparse.Action, argparse._ActionsContainer)):
+                fields = {key: _Suppress() if one is argparse.SUPPRESS else one for key, one in vars(value).items()}
+                return object.__new__, (type(value),), fields
             if mapped := locate_mapped(value):
                 return _restore_mapped, mapped
             if isinstance(value, dict) and type(value).__dictoffset__ and vars(value) is value:

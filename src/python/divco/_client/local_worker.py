@@ -14,7 +14,7 @@ from unittest import mock
 import torch
 import torch._dynamo
 
-from divco._bundle import bundle, log_files, stored_files
+from divco._bundle import bundle, log_files, script_names, stored_files
 from divco._child.files import hooks, scope
 from divco._child.process.device import Device
 from divco._child.process.generators import Generators
@@ -66,6 +66,7 @@ class LocalWorker(Worker):
         source.skip_output()
         if self._using is None:
             self.cleanup.enter_context(_hide_classes())
+            self.cleanup.enter_context(script_names.standing_in())
             self.cleanup.enter_context(_hide_modules(source.list_modules()))
         else:
             source.replace_step(self._using)
