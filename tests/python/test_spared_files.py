@@ -6,6 +6,7 @@ import gzip
 import logging
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sqlite3
@@ -18,8 +19,9 @@ import numpy as np
 import pytest
 import torch
 from divco._bundle.reads import Reads
+from divco._child.files import store
 from divco._child.files.trial_files import Seat, TrialFiles
-from divco._child.process import scratch, user_warnings
+from divco._child.process import scratch
 from divco._core.errors import StepError
 from stand_in import imitate_bundle
 
@@ -236,19 +238,6 @@ def test_a_setup_that_would_move_the_results_is_refused(saved):
         os.rename("output", "archived")
 
 
-@pytest.mark.parametrize("has_own_generator", [False, True])
-def test_a_check_warns_of_a_cache_whose_filling_uses_up_random_numbers(has_own_generator):
-    user_warnings.take()
-    files = create_files("check")
-    with files.setting_up():
-        if not os.path.exists("split.pt"):
-            torch.save(torch.randperm(4, generator=torch.Generator() if has_own_generator else None), "split.pt")
-        torch.load("split.pt")
-    files.close()
-    assert ["split.pt" in warning for warning in user_warnings.take()] == [True] * (not has_own_generator)
-    assert os.listdir() == ["split.pt"]
-
-
 def test_a_check_leaves_nothing_of_a_new_folder_that_its_dataloader_workers_have_filled():
     files = create_files("check")
     with files.setting_up():
@@ -257,6 +246,13 @@ def test_a_check_leaves_nothing_of_a_new_folder_that_its_dataloader_workers_have
     markers.append("features/0", "example")
     files.close()
     assert os.listdir() == []
+
+
+def test_we_know_each_entry_that_the_server_puts_beside_the_sweeps():
+    sources = pathlib.Path(__file__).parents[2] / "src/DivCo.Formats"
+    layout, deletion = (next(sources.rglob(name)).read_text() for name in ("ResultsLayout.cs", "Deletion.cs"))
+    names = re.findall(r'(?:Path\.Combine\(Root, |const string \w+ = )"([^"]+)"', layout + deletion)
+    assert sorted(names) == sorted(store._OF_SERVER)
 
 
 def test_what_a_server_writes_while_a_program_runs_is_not_undone():

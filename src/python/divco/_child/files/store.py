@@ -19,7 +19,7 @@ SHARED = "shared"
 """The writer of a log or a folder that several trials use, or that was there before them."""
 
 _KEPT = "divco-kept-"
-_OF_DIVCO = (".deleting-", ".divco", ".feature-nets", ".uploads", "_simulated", _KEPT)  # see ResultsLayout.cs
+_OF_SERVER = (".deleting-", ".divco", ".feature-nets", ".uploads", "_simulated")  # a test compares ResultsLayout.cs
 _LOCK_SECONDS = 5
 _WRITERS = "writers"
 
@@ -59,7 +59,7 @@ class Store:
         folder, name = os.path.split(path)
         if folder != self.results or not self.hides_sweeps:
             return name == paths.STORE
-        return name.startswith(_OF_DIVCO) or bool(self.find_sweep(path))
+        return name.startswith((*_OF_SERVER, _KEPT)) or bool(self.find_sweep(path))
 
     def check_removal(self, path: str, name: str) -> None:
         """Raises StepError for a sweep, and for a folder around the results."""
