@@ -280,6 +280,44 @@ class TestResuming:
         events = b"".join(path.read_bytes() for path in pathlib.Path("output").iterdir())
         assert [events.count(b"step%d" % step) for step in range(8)] == [1] * 8
 
+    @pytest.mark.needs("tensorboard")
+    def test_tensorboard_may_start_a_writer_for_each_curve_in_a_step(self):
+        from torch.utils.tensorboard import SummaryWriter
+
+        writer = SummaryWriter("output")
+        finish(start(lambda: create_loop(lambda step: writer.add_scalars("curve", {"a": 1}, step))).train(3))
+        writer.close()
+        assert [path.read_bytes().count(b"curve") for path in pathlib.Path("output/curve_a").iterdir()] == [8]
+
+    @pytest.mark.needs("tensorboard")
+    def test_tensorboard_gets_the_events_of_a_killed_step_once(self):
+        from torch.utils.tensorboard import SummaryWriter
+
+        writer = SummaryWriter("killed")
+
+        def main():
+            return create_loop(lambda step: writer.add_scalar(f"step{step}", 1, step))
+
+        checkpoint = interrupt(main)
+        writer.add_scalar("step6", 1, 6)
+        writer.flush()
+        finish(start(main).load(3, checkpoint))
+        writer.close()
+        [events] = pathlib.Path("killed").iterdir()
+        assert [events.read_bytes().count(b"step%d" % step) for step in range(8)] == [1] * 8
+
+    @pytest.mark.parametrize("is_within_step", [False, True])
+    def test_a_shared_log_is_named_if_it_may_get_the_lines_of_a_killed_step_again(self, is_within_step, capfd):
+        def main():
+            return create_loop(lambda step: append("log", step))
+
+        write("log", "")
+        checkpoint = interrupt(main)
+        if is_within_step:
+            append("log", 6)
+        start(main).load(3, checkpoint)
+        assert ("may get some lines twice" in capfd.readouterr().err) == is_within_step
+
     def test_a_log_may_be_synced_and_opened_again(self):
         def main():
             log = open("log", "w")  # noqa: SIM115

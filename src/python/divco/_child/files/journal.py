@@ -141,6 +141,11 @@ class Journal:
         with self._editing():
             return self._undo([entry for entry in self._entries.values() if select(entry)])
 
+    def list_shared(self) -> dict[str, str]:
+        """Returns the logs that no undo cuts, each with its last known stamp."""
+        with self._editing():
+            return {path: one.after or one.before for path, one in self._entries.items() if one.writer == SHARED}
+
     def release(self, select: Callable[[Entry], bool]) -> None:
         """Lets the changes of some paths stay."""
         if os.path.isdir(self._folder):

@@ -15,6 +15,7 @@ from divco._child.files.journal import MOST_COPIED_BYTES, Change, Journal
 from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Scope
 from divco._child.files.store import Store
+from divco._child.process import user_warnings
 from divco._core.audit_events import pausing
 from divco._core.errors import StepError
 
@@ -36,6 +37,7 @@ class Steps:
     Attributes:
         position: The number of completed steps.
         done: The number of steps whose lines have reached the logs, in any process.
+        begun: The number of steps that an earlier process may have begun.
         outputs: The paths that this thread has created or emptied.
         logs: The files to which the steps have appended in this process.
         refusal: Raised again after the step, because the user's code may have caught it.
@@ -48,6 +50,7 @@ class Steps:
         self.ledger = Ledger(store.project)
         self.position = 0
         self.done = 0
+        self.begun = 0
         self.outputs: set[str] = set()
         self.logs: set[str] = set()
         self.refusal: StepError | None = None
@@ -73,6 +76,7 @@ class Steps:
         self._counts = os.dup(counts_file)
         self.done = self._read_counts().get(self._shard, 0) if is_exact else 0
         self.ledger.attach(ledger_file)
+        self.begun = self.done + 1 if self.done else 0
         if not self.ledger.facts:  # a deleted trial may have had the same folder
             self._delete_journals(self._list_journals())
 
@@ -86,6 +90,9 @@ class Steps:
             self._lost_time = (began, os.fstat(self._counts).st_mtime)
         later = [start for start in self._list_journals() if start >= step]
         furthest = max([self.done, *self._read_counts().values()])  # a kill may find the shards a step apart
+        shared = dict(log for start in later for log in self.open_journal(start).list_shared().items())
+        for path in [path for path, stamp in shared.items() if paths.stamp(path) not in (stamp, "")]:
+            user_warnings.alert(f"repeats an interrupted step, so the shared log {path} may get some lines twice")
         for start in reversed(later):
             self.ledger.add("undone", dict.fromkeys(self.open_journal(start).undo(), furthest))
         self._delete_journals(later)

@@ -147,6 +147,7 @@ class TrialFiles:
                     steps.scope.note_logs()
             if steps.position < steps.done or self._is_visit:
                 stack.enter_context(wandb_logs.muting())
+            if steps.position < max(steps.done, steps.begun) or self._is_visit:
                 stack.enter_context(tensorboard_logs.muting(keeps_missing=not self._is_visit))
             try:
                 with scope.entering(current):

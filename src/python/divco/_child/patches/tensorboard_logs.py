@@ -25,9 +25,14 @@ def muting(keeps_missing: bool) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         for module in filter(sys.modules.__contains__, _WRITERS):
             kind = sys.modules[module].FileWriter
-            add = functools.partialmethod(_add_missing, kind.add_event) if keeps_missing else lambda *_, **__: None
+            add = functools.partialmethod(_add_missing, kind.add_event) if keeps_missing else _drop
             stack.enter_context(Replacing(kind, add_event=add))
+            if not keeps_missing:  # it would keep a writer for each curve, whose folder the undo deletes
+                stack.enter_context(Replacing(sys.modules[module].SummaryWriter, add_scalars=_drop))
         yield
+
+
+def _drop(*_: object, **__: object) -> None: ...
 
 
 def _add_missing(writer: Any, add: Callable[..., None], event: Any, step: Any = None, walltime: Any = None) -> None:
