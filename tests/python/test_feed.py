@@ -254,6 +254,11 @@ class TestOneShard:
         main = create_main(lambda: DataLoader(Curriculum(), 2, shuffle=True))
         assert run_trial(main, 12, kills=[5])[0] == run_script(main, 12, lambda loader: [loader.dataset])
 
+    def test_a_range_counts_as_in_a_for_but_stays_a_dataset_in_a_stored_sweep(self):
+        main = create_main(lambda: range(5), show=lambda numbers: torch.as_tensor(numbers).sum())
+        assert run_trial(main, 8, kills=[3])[0] == run_script(main, 8)
+        assert select(run_trial(main, 1, rules=1)[0], "batch") == [sum(range(stand_in.ROWS))]
+
     @pytest.mark.parametrize("workers", [None, 2])
     def test_a_dataset_gets_an_ordinary_loader_and_keeps_its_workers(self, workers):
         options = {"shuffle": True, "drop_last": True, "num_workers": workers or 0}
@@ -511,6 +516,16 @@ class Cached(Noisy):
         return {"x": self.cache[index] * (1 if self.caches_noise else torch.rand(()))}
 
 
+class CachedOnDisk(Noisy):
+    """Its transform draws too, after the cache."""
+
+    def __getitem__(self, index):
+        if os.path.exists(f"{index}.pt"):
+            return torch.load(f"{index}.pt") + torch.rand(())
+        torch.save(noise := torch.rand(()), f"{index}.pt")
+        return noise + torch.rand(())
+
+
 class Generated:
     def __init__(self, generate):
         self.generate = generate
@@ -533,6 +548,29 @@ class TestRefusals:
         assert run_trial(main, 9)[0] == run_script(main, 9)
         error = refuse(lambda: DataLoader(Cached(caches_noise=True), 2, **workers))
         assert_mentions(error, "a new process", "Cache", "exact: false")
+
+    @pytest.mark.parametrize("workers", [0, 1])
+    def test_random_examples_on_disk_are_refused_before_the_first_step(self, workers):
+        main = create_main(lambda: DataLoader(CachedOnDisk(), 2, num_workers=workers))
+        with pytest.raises(StepError, match="random numbers of an example in a cache"):
+            stand_in.Trial(main)
+
+    @pytest.mark.parametrize("workers", [{}, {"num_workers": 1, "persistent_workers": True}])
+    def test_a_validation_that_keeps_random_examples_in_memory_is_refused(self, workers):
+        main = create_main(shuffled, create_validation=lambda: DataLoader(Cached(caches_noise=True), **workers))
+        with pytest.raises(StepError, match="validate: Cached keeps the random numbers of an example in a cache"):
+            stand_in.Trial(main)
+        stand_in.Trial(main, rules=1)
+
+    @pytest.mark.parametrize("create", [CachedOnDisk, lambda: Cached(caches_noise=False)])
+    def test_any_other_cache_of_a_validation_is_exact(self, create, tmp_path):
+        main = create_main(lambda: DataLoader(Noisy(4), 2), create_validation=lambda: DataLoader(create(), 2))
+        curves, _ = run_trial(main, 7)
+        os.chdir(tmp_path)
+        assert curves == run_script(main, 7)
+
+    def test_a_stored_sweep_may_have_random_examples_on_disk(self):
+        assert stand_in.Trial(create_main(lambda: DataLoader(CachedOnDisk(), 2)), rules=1).rows["count"] == 11
 
     def test_a_cache_stays_out_of_checkpoints(self):
         with open_trial(create_main(lambda: DataLoader(Cached(caches_noise=False), 2))) as trial:

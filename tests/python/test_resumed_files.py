@@ -87,18 +87,18 @@ def finish(trial, steps=8):
     return trial
 
 
-def visit(main):
-    """Runs the setup as load() does."""
+def visit(main, use="visit", **settings):
+    """Runs the setup as load() does, or as the check before a training."""
+    worker = Worker()
+    worker.expect_files(use=use, ledgers=read_ledgers(pathlib.Path("results/sweep/trials/0")), trial=None)
 
     class Visit(Trial):
         def create_worker(self):
-            worker = Worker()
-            worker.expect_files(use="visit", ledgers=read_ledgers(pathlib.Path("results/sweep/trials/0")), trial=None)
             return worker
 
-    visited = Visit(main)
-    visited.worker.cleanup.close()
-    return visited.worker.step.module
+    with worker.cleanup:
+        Visit(main, **settings)
+    return worker.step.module
 
 
 def storing_reads(main):
@@ -411,6 +411,41 @@ class TestOtherTrials:
         write("count", 0)
         finish(start(storing_reads(main)))
         assert subprocess.check_output(["cat", "count"]) == b"8"
+
+
+class TestCaches:
+    @staticmethod
+    def create_main(generator=None):
+        def main():
+            if not os.path.exists("split"):
+                write("split", torch.randperm(4, generator=generator))
+                write("sizes", 4)
+                append("log", "split")
+            read("split")
+            read("sizes")
+            return create_loop(str)
+
+        return main
+
+    def test_a_check_refuses_one_that_has_used_up_random_numbers_but_keeps_it_for_the_next_call(self):
+        with pytest.raises(StepError, match="cache split"):
+            visit(self.create_main(), "check")
+        filled = read("split")
+        visit(self.create_main(), "check")
+        assert read("split") == filled
+
+    @pytest.mark.parametrize("settings", [{"is_exact": False}, {"rules": 1}])
+    def test_an_inexact_trial_and_a_stored_sweep_may_have_such_a_cache(self, settings):
+        visit(self.create_main(), "check", **settings)
+        assert os.path.exists("split")
+
+    def test_the_files_that_are_written_with_one_stay_with_it(self):
+        main = self.create_main(torch.Generator())
+        visit(main, "check")
+        assert sorted(os.listdir()) == ["sizes", "split"]
+
+    def test_a_repeated_setup_finds_those_files_too(self):
+        assert finish(resume(self.create_main(torch.Generator()))).step == 8
 
 
 class TestRepeatedSetups:

@@ -21,7 +21,7 @@ from torch.utils.data import DataLoader, Dataset, get_worker_info
 from divco._child.data import persistent_workers
 from divco._child.data.position import Kept
 from divco._child.process import forks, signals, slow_reads
-from divco._child.process.generators import Generators, States
+from divco._child.process.generators import GLOBAL, Generators, States
 from divco._core import switches
 from divco._core.errors import (
     CollateError,
@@ -337,10 +337,26 @@ def read_apart(reader: Reader, generators: Generators, tasks: Sequence[Task]) ->
     """
     if not reader.loader.num_workers:
         return list(map(reader.read_here, tasks))
-    seeder = torch.Generator().manual_seed(0)
-    with contextlib.closing(Workers(reader, generators, seeder, [generators.extend([]).read()])) as workers:
+    with _create_one_worker(reader, generators) as workers:
         workers.assign(tasks)
         return [workers.receive()[0] for _ in tasks]
+
+
+def draw_apart(reader: Reader, generators: Generators, task: Task) -> States:
+    """Like `read_apart`, but returns the states that a task would leave in the generators."""
+    if not reader.loader.num_workers:
+        with generators.preserving():
+            reader.read_here(task)
+            return generators.read()
+    with _create_one_worker(reader, generators) as workers:
+        workers.assign([task])
+        workers.receive()
+        return {path: state for path, state in (workers.states[0] or {}).items() if path in GLOBAL}
+
+
+def _create_one_worker(reader: Reader, generators: Generators) -> contextlib.closing[Workers]:
+    seeder = torch.Generator().manual_seed(0)
+    return contextlib.closing(Workers(reader, generators, seeder, [generators.extend([]).read()]))
 
 
 def is_lost_worker(error: BaseException) -> bool:

@@ -40,6 +40,7 @@ class Conditions:
         may_ask_rank: False if the user's own code has no word for a rank.
         asks_for_ends: True if the step has the parameter `is_last_batch`.
         validates_epochs: True if a validation ends each epoch, as long as the data have a length.
+        is_strict: False for a stored sweep with earlier rules, and in a process that only repeats a trial's steps.
     """
 
     epochs: int | None
@@ -50,6 +51,7 @@ class Conditions:
     may_ask_rank: Callable[[], bool]
     asks_for_ends: bool
     validates_epochs: bool
+    is_strict: bool
 
 
 class Planner:
@@ -133,12 +135,8 @@ class Planner:
 
         if self._conditions.is_exact and checksum_batch(first) != checksum_batch(self.samples.read_beginning()):
             raise refuse_unrepeatable(self.source, "its first batches")
-        if self._conditions.is_exact and self.samples.caches_random_examples():
-            raise StepError(
-                f"train: {self.source.name} keeps the random numbers of an example in a cache that no checkpoint "
-                "holds, so a new process would read other values. Cache examples only before their random transforms, "
-                "or set exact: false"
-            )
+        if self._conditions.is_exact and self.samples.caches_random_examples(self._conditions.is_strict):
+            raise refuse_random_cache("train", self.source.name)
         if self.source.is_stream:
             self._refuse_equal_workers(first)
 
@@ -173,7 +171,8 @@ class Planner:
         if len(set(fingerprints)) > 1:
             return False
         if is_as_torchrun:
-            self._warn_of_copies()
+            if type(source.loader) is not range:  # it only counts the steps
+                self._warn_of_copies()
             return False
         self._check_dealt_stream()
         return True
@@ -282,6 +281,13 @@ class Planner:
             "drops_last": drops_last,
             "is_distributed": ranks > 1,
         }
+
+
+def refuse_random_cache(reader: str, dataset: str) -> StepError:
+    return StepError(
+        f"{reader}: {dataset} keeps the random numbers of an example in a cache that no checkpoint holds, so a new "
+        "process would read other values. Cache examples only before their random transforms, or set exact: false"
+    )
 
 
 def refuse_unrepeatable(source: Source, batches: str) -> StepError:

@@ -28,7 +28,7 @@ from divco._bundle.identity import Identity
 from divco._child.data import whole_batches
 from divco._child.data.batch_values import checksum_batch, copy_batch
 from divco._child.data.data_objects import DataObjects
-from divco._child.data.examples import Reader, Task, read_apart
+from divco._child.data.examples import Reader, Task, draw_apart, read_apart
 from divco._child.data.iteration import Iteration
 from divco._child.data.passes import create_passes
 from divco._child.data.position import Position
@@ -146,21 +146,20 @@ class Samples:
                     break
         return found
 
-    def caches_random_examples(self) -> bool:
-        """Returns True if an example only draws random numbers when this process reads it for the first time."""
+    def caches_random_examples(self, is_strict: bool) -> bool:
+        """Returns True if an example draws other random numbers at its second read than at its first.
+
+        Args:
+            is_strict: False to overlook DataLoader workers, and an example that still draws some.
+        """
         loader = self.source.loader
-        if not self.source.is_indexed or loader.num_workers:
+        if not self.source.is_indexed or (loader.num_workers and not is_strict):
             return False
-        first = self.first_batches[0]
-        task = Task(list(first)[:1] if loader._auto_collation else first, collates=False)
-
-        def draws() -> bool:
-            before = self.generators.read()
-            Reader(loader).read_here(task)
-            return self.generators.read() != before
-
+        index = self._list_drawn()[0]
+        task = Task([index] if loader._auto_collation else index, collates=False)
         with self.starting():
-            return draws() and not draws()
+            first, second = (draw_apart(Reader(loader), self.generators, task) for _ in range(2))
+            return first != second and (is_strict or second == self.generators.read())
 
     def count_by_reading(self, most: int) -> int | None:
         """Returns the batches of the first epoch. None if it has more than `most`."""

@@ -39,18 +39,20 @@ class Source:
     started: Sequence[Kept | None] = ()
 
     @staticmethod
-    def create(given: object, batch_size: int, workers: int | None) -> "Source":
+    def create(given: object, batch_size: int, workers: int | None, rules: int) -> "Source":
         """Raises StepError if the data can't give one epoch after the other.
 
         Args:
             batch_size, workers: Only for a Dataset without a DataLoader. None for the default number of workers.
+            rules: Those of the sweep. The first ones took a range for a Dataset, and not for the counter of a `for`.
         """
         data = given if isinstance(given, Data) else Data(given)
         _check_options(data)
         train = data.train
         collate_fn = data.collate_fn or getattr(train, "collate_fn", None)
         loader: DataLoader[Any]
-        if objects.has_indexes(train):
+        is_counter = type(train) is range and rules > 1 and data.batch_sampler is None and collate_fn is None
+        if objects.has_indexes(train) and not is_counter:
             _check_dataset(train)
             order: dict[str, Any] = {"batch_sampler": data.batch_sampler}
             if data.batch_sampler is None:

@@ -10,7 +10,7 @@ import itertools
 import multiprocessing
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from multiprocessing.connection import Connection
 from typing import Any
 
@@ -24,11 +24,12 @@ from divco._bundle import digests
 from divco._bundle.identity import Identity
 from divco._child.data.batch_values import checksum_batch
 from divco._child.data.examples import Reader, Task
-from divco._child.data.planning import list_ranked
+from divco._child.data.planning import list_ranked, refuse_random_cache
 from divco._child.data.samples import Samples
 from divco._child.data.source import is_indexed
 from divco._child.files.scope import discarding
 from divco._child.process import forks
+from divco._child.process.generators import States
 from divco._core import messages
 from divco._state import objects
 
@@ -85,6 +86,16 @@ def describe(samples: Samples, validated: Sequence[object], has_own_part: bool) 
     return parts
 
 
+def check_validation(samples: Samples, validated: Sequence[object]) -> None:
+    """Raises StepError for a Dataset that keeps random examples in memory, because no undo empties that cache."""
+    lasting = [loader for loader in _list_loaders(validated) if loader.persistent_workers or not loader.num_workers]
+    loaders = [loader for loader in lasting if is_indexed(loader) and _list_held(loader.dataset) is None]
+    reader = _WholeReader(samples)
+    tests = {str(at): functools.partial(reader.name_random_cache, loader) for at, loader in enumerate(loaders)}
+    if tests and (name := next(filter(None, _run_in_fork(tests).values()), None)):
+        raise refuse_random_cache("validate", name)
+
+
 class _WholeReader:
     """Its methods only run in the fork."""
 
@@ -107,6 +118,18 @@ class _WholeReader:
         with samples.starting() as iteration:
             numbers = itertools.takewhile(iteration.has, itertools.count())
             return self._digest(map(iteration.take, numbers), samples.length)
+
+    def name_random_cache(self, loader: DataLoader[Any]) -> str:
+        """Returns the Dataset's class if its first example draws other numbers at its second read. Otherwise empty."""
+        generators = self._samples.generators.extend([])  # without those of a GPU
+        _imitate_worker(loader)
+
+        def draw() -> States:
+            with generators.preserving(), discarding():  # a journal undoes a cache on disk
+                loader.dataset[0]
+                return generators.read()
+
+        return type(loader.dataset).__name__ if draw() != draw() else ""
 
     def _read_loader(self, loader: Any) -> list[str]:
         dataset = loader.dataset
@@ -148,7 +171,7 @@ class _WholeReader:
         return digests.hash_value(checksums)
 
 
-def _run_in_fork(readers: dict[str, Callable[[], str]]) -> dict[str, str | None]:
+def _run_in_fork(readers: Mapping[str, Callable[[], str]]) -> dict[str, str | None]:
     """Returns the results of those functions that neither fail nor take too long."""
     context = multiprocessing.get_context("fork")
     receiver, sender = context.Pipe(duplex=False)
@@ -167,7 +190,7 @@ def _run_in_fork(readers: dict[str, Callable[[], str]]) -> dict[str, str | None]
     return found
 
 
-def _answer(readers: dict[str, Callable[[], str]], sender: Connection) -> None:
+def _answer(readers: Mapping[str, Callable[[], str]], sender: Connection) -> None:
     torch.set_num_threads(1)
     forks.renew_pools()
     with open(os.devnull, "w") as nothing, contextlib.redirect_stdout(nothing), discarding():

@@ -5,10 +5,11 @@ A repeated setup doesn't see its trial's outputs, so it finds what the first one
 
 import collections
 import contextlib
+import itertools
 import os
 import shutil
 import sys
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -19,19 +20,26 @@ from divco._child.files.ledger import Ledger
 from divco._child.files.scope import Scope
 from divco._child.files.store import SHARED
 from divco._child.files.view import View
-from divco._child.process import user_warnings
 from divco._child.process.generators import Generators
 from divco._core.audit_events import pausing
 
 _MOST_ORDERED_PATHS = 256
 _MOST_STAMPED_PATHS = 1000
-_RANDOM_CACHE = (
-    "has drawn random numbers while it filled the cache {}. All trials find that cache, so they equal a later run of "
-    "your script, and not its first one; to make those equal, give these draws a generator of their own"
-)
 _PASSING_MODULES = ("divco", "genericpath", "pathlib")
 _PREPARING_MODULES = ("os", "shutil", "posixpath", "importlib", "linecache")
 """These look for a path that they are about to create anyway, or that is no output."""
+
+
+class _Miss(NamedTuple):
+    """The moment at which a setup has looked for a path in vain.
+
+    Attributes:
+        created: The number of paths that it had created.
+        generators: The stamp of the random generators. None after very many misses.
+    """
+
+    created: int
+    generators: int | None
 
 
 class Setup(Scope):
@@ -43,7 +51,9 @@ class Setup(Scope):
         rivals: The start of the names of other setups that run now, only to be undone. Empty if there are none.
 
     Attributes:
-        caches: The outermost new paths in which it has looked for a file in vain, and has then read that.
+        caches: The outermost new paths in which it has looked for a file in vain, and has then read that. Also the
+            files that it has written beside one meanwhile, because a setup that finds the cache won't write them.
+        random_cache: One of those between whose miss and read a check has drawn random numbers. Empty if none.
     """
 
     def __init__(
@@ -54,12 +64,12 @@ class Setup(Scope):
         self.is_strict = True
         self.earlier = earlier
         self.caches: set[str] = set()
+        self.random_cache = ""
         self.written: set[str] = set()
         self.variables: list[names.Variable] = []
         self._shard = shard
         self._rivals = rivals
-        self._sought: dict[str, int | None] = {}
-        """The missing paths, each with the stamp of the random generators at that time."""
+        self._sought: dict[str, _Miss] = {}
         self._of_programs: set[str] = set()
         self._answers: dict[str, Any] = {}
         self._calls: collections.Counter[str] = collections.Counter()
@@ -103,15 +113,18 @@ class Setup(Scope):
             self._seek(path)
             return
         new = [one for one in paths.list_upwards(path) if one in self.created]
-        if new and new[-1] not in self.caches and paths.is_below_any(path, self._sought):
-            if self.is_strict and not self.is_visit and self._has_drawn(path):
-                if self.view is None or self.earlier:
-                    return  # as an output, it's missing in each repeated setup too, which so draws the same numbers
-                user_warnings.add(_RANDOM_CACHE.format(os.path.relpath(path, self.project)))
-            self.caches.add(cache := new[-1])
-            self.journal.release(lambda entry: paths.is_within(entry.path, cache))
-            for inner in [one for one in self.get_pending() if paths.is_within(one, cache)]:
-                del self.get_pending()[inner]
+        miss = next((self._sought[one] for one in paths.list_upwards(path) if one in self._sought), None)
+        if miss is None or not new or new[-1] in self.caches:
+            return
+        if self.is_strict and not self.is_visit and self._has_drawn(path, miss):
+            if self.view is None or self.earlier:
+                return  # as an output, it's missing in each repeated setup too, which so draws the same numbers
+            self.random_cache = os.path.relpath(path, self.project)
+        kept = {new[-1], *self._list_written_beside(new[-1], miss)}
+        self.caches |= kept
+        self.journal.release(lambda entry: paths.is_below_any(entry.path, kept))
+        for inner in [one for one in self.get_pending() if paths.is_below_any(one, kept)]:
+            del self.get_pending()[inner]
 
     def find_answer(self, place: str, named: list[str]) -> Any:
         """A program that has prepared the trial's outputs doesn't run again, unless its own results are gone."""
@@ -193,12 +206,19 @@ class Setup(Scope):
 
     def _seek(self, path: str) -> None:
         if path not in self._sought:
-            self._sought[path] = _stamp_generators() if len(self._sought) < _MOST_STAMPED_PATHS else None
+            generators = _stamp_generators() if len(self._sought) < _MOST_STAMPED_PATHS else None
+            self._sought[path] = _Miss(len(self.created), generators)
 
-    def _has_drawn(self, path: str) -> bool:
-        """Returns True if the setup has drawn random numbers since it has missed a file, or else its folder."""
-        then = next(self._sought[one] for one in paths.list_upwards(path) if one in self._sought)
-        return os.path.isfile(self.find(path)) and then not in (None, _stamp_generators())
+    def _has_drawn(self, path: str, miss: _Miss) -> bool:
+        return os.path.isfile(self.find(path)) and miss.generators not in (None, _stamp_generators())
+
+    def _list_written_beside(self, cache: str, miss: _Miss) -> list[str]:
+        """Returns the files in a cache's folder that are newer than its miss, without the logs."""
+        newer = itertools.islice(reversed(self.created), len(self.created) - miss.created)
+        beside = [path for path in newer if os.path.dirname(path) == os.path.dirname(cache)]
+        logs = {handle.path for handle in self.handles.list_logs()}
+        whole = [path for path in beside if path not in logs and self.get_pending().get(path) is not Change.APPEND]
+        return list(filter(os.path.isfile, whole))
 
     def _link(self, new: str, old: str) -> str:
         """Returns the path of a link for all that still has the new name, such as a number or a library's object."""

@@ -87,6 +87,16 @@ class TrialFiles:
         """True if the first trial may go on with this check's setup."""
         return self._setup.may_become_first
 
+    def list_refusals(self) -> list[str]:
+        """Call it after a check's setup. All trials find its caches, so none would equal the script's first run."""
+        if not (cache := self._setup.random_cache):
+            return []
+        return [
+            f"your setup draws random numbers after it has missed the cache {cache}, and before it reads that, so a "
+            "trial that finds the cache may get other numbers than your script. The cache exists now: repeat the call "
+            "to train as your script's next run would. Or give these draws a generator of their own"
+        ]
+
     def setting_up(self) -> contextlib.AbstractContextManager[None]:
         return scope.entering(self._setup)
 
