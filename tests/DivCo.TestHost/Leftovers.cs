@@ -1,3 +1,6 @@
+using System.Collections;
+using System.Reflection;
+
 namespace DivCo.TestHost;
 
 /// <summary>What a call has left for the end of its process to clear. The next call must not meet it, so the pool ends such a host.</summary>
@@ -15,9 +18,17 @@ internal sealed class Leftovers
             return null;
         }
 
+        ForgetDatasets();
         GC.Collect();
         GC.WaitForPendingFinalizers();
         return FindWithGarbage();
+    }
+
+    /// <summary>A server keeps its last data sets open for the next trial, until its process ends.</summary>
+    private static void ForgetDatasets()
+    {
+        var catalog = Type.GetType("DivCo.Tasks.Data.DatasetCatalog, DivCo.Tasks", throwOnError: true)!;
+        ((IList)catalog.GetField("_kept", BindingFlags.NonPublic | BindingFlags.Static)!.GetValue(null)!).Clear();
     }
 
     private string? FindWithGarbage() =>
