@@ -79,6 +79,7 @@ public sealed class StepServerTests
     [InlineData("root", null)]
     [InlineData("root", "nobody")]
     [InlineData("daemon", "nobody")]
+    [Trait("processes", "own")]
     public async Task A_hostile_step_of_another_user_gets_nothing_and_ends_with_its_server(string owner, string? user)
     {
         await using var scenario = await CreateOpenScenario();
