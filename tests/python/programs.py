@@ -139,7 +139,7 @@ $before_validation
 $after_validation
         return {"error": error}
 
-    return divco.Loop(train_step, loader, validate=validate, validate_every=$validate_every)
+    return divco.Loop(train_step, loader, validate=validate, validate_every=$validate_every, takes_turns=$takes_turns)
 """)
 
 

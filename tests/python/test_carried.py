@@ -508,5 +508,5 @@ def test_a_trial_that_fails_its_last_audit_keeps_its_weights(folder):
     assert_mentions(raised.value, "step 19", "self.limit")
     [results] = folder.glob("results/*/trials")
     trial = divco.Sweep(results.parent)[0]
-    assert not trial.inexact  # no step that has trained depends on that object
+    assert trial.inexact  # an audit can't tell whether earlier steps have depended on that object
     assert [path.name[:11] for path in results.glob("0/checkpoints/step-*")] == ["step-000019"]

@@ -398,8 +398,9 @@ class Trial:
         """Returns your module as the trial has measured it: after `eval()`, with its weights and its state.
 
         The code that was packed for the trial builds it in this process, with the trial's arguments and seed.
-        So its classes are copies of yours. It needs no data. Afterwards, your modules, working folder, switches and
-        random generators are as before. You get a warning if the module turns out differently than in the workers.
+        So its classes are copies of yours, and it needs the data that your code opens. Afterwards, your modules,
+        working folder, switches and random generators are as before. You get a warning if the module turns out
+        differently than in the workers.
         It goes to `device`, or else to PyTorch's default device, and so does whatever its constructor puts on a GPU.
         If its other methods name a GPU, choose that one.
 
