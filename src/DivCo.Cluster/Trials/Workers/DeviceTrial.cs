@@ -46,13 +46,13 @@ internal abstract class DeviceTrial(
 
     /// <summary>Null while the worker doesn't train.</summary>
     private volatile StepFlag? _stepFlag;
-    private volatile bool _awaitsExplanation;
+    private volatile bool _awaitsFirstRank;
 
     public override bool IsPreloading => _isPreloading;
 
     public override double? StepsPerEpoch => _stepsPerEpoch > 0 ? _stepsPerEpoch : null;
 
-    public override bool AwaitsExplanation => _awaitsExplanation;
+    public override bool AwaitsExplanation => _awaitsFirstRank;
 
     public override bool IsInStep => _stepFlag?.IsInStep == true;
 
@@ -136,10 +136,7 @@ internal abstract class DeviceTrial(
         return source.Member is null ? Load(replica, source, epoch, abort) : Receive(replica, source, epoch, abort);
     }
 
-    /// <summary>
-    /// Trains the trial. If the training diverges, all ranks learn of it. Rank 0 reports
-    /// the last losses and fails, which ends the trial. The other ranks wait until the trial cancels them.
-    /// </summary>
+    /// <summary>Trains the trial. If the training diverges, rank 0 reports the last losses, and fails.</summary>
     protected override TrainingOutcome Train(
         Communicator communicator,
         ReportSender reports,
@@ -198,24 +195,31 @@ internal abstract class DeviceTrial(
         }
         catch (DivergedException)
         {
-            if (communicator.Rank == 0)
-            {
-                reports.Flush(abort);
-            }
-            else
-            {
-                _awaitsExplanation = true;
-                abort.WaitHandle.WaitOne();
-                _awaitsExplanation = false;
-                abort.ThrowIfCancellationRequested();
-            }
-
+            LeaveFailureToFirstRank(communicator, abort);
+            reports.Flush(abort);
             throw;
         }
         finally
         {
             _stepFlag = null;
         }
+    }
+
+    /// <summary>
+    /// Lets only rank 0 go on after a failure that all ranks have met. The first rank that fails ends the trial, so the others wait until that cancels
+    /// them.
+    /// </summary>
+    protected void LeaveFailureToFirstRank(Communicator communicator, CancellationToken abort)
+    {
+        if (communicator.Rank == 0)
+        {
+            return;
+        }
+
+        _awaitsFirstRank = true;
+        abort.WaitHandle.WaitOne();
+        _awaitsFirstRank = false;
+        abort.ThrowIfCancellationRequested();
     }
 
     protected override string ComputeSha256() => Replica!.Sha256();

@@ -200,6 +200,8 @@ internal sealed class PythonTrial(
         }
         catch (ChildException e) when (e.IsFailedAudit)
         {
+            // Only rank 0 has the files of all shards.
+            LeaveFailureToFirstRank(communicator, abort);
             GetLastCommit();
             Save();
             reports.Flush(abort);
