@@ -139,6 +139,7 @@ def test_a_copy_of_a_running_sweep_only_continues_with_trust(monkeypatch):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("counting")
+@pytest.mark.own_process  # a process trusts all that it has signed
 def test_the_state_of_a_stranger_is_only_decoded_with_trust(monkeypatch):
     """The user trusts the same code and arguments, but hasn't trained this sweep."""
 
