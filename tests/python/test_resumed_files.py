@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 import uuid
+from collections.abc import Callable
 
 import divco
 import markers
@@ -261,6 +262,43 @@ class TestResuming:
         trial.save()
         finish(trial, steps=5)
         assert sorted(read_tree().values()) == ["2", "3", "4"]
+
+    @pytest.mark.parametrize("read_time", [os.path.getmtime, os.path.getctime])
+    @pytest.mark.parametrize("repeat", ["audit", "resume"])
+    def test_the_oldest_folder_stays_the_oldest(self, read_time: Callable[[str], float], repeat: str) -> None:
+        def body(step: int) -> None:
+            time.sleep(0.01)  # file times are coarse
+            os.mkdir(f"output/{step}")
+            write(f"output/{step}/model", step)
+            for path in sorted(glob.glob("output/*"), key=read_time)[:-4]:
+                shutil.rmtree(path)
+
+        os.mkdir("output")
+        if repeat == "audit":
+            trial = start(lambda: create_loop(body)).train(5, audits=())
+            trial.audit()
+        else:
+            trial = resume(lambda: create_loop(body), saved=5, lost=6)
+        finish(trial, steps=6)
+        assert sorted(os.listdir("output")) == ["2", "3", "4", "5"]
+
+    def test_an_undo_only_sets_back_the_times_of_the_folders_of_the_trial(self) -> None:
+        def body(step: int) -> None:
+            time.sleep(0.01)  # file times are coarse
+            os.makedirs("output/own", exist_ok=True)
+            times[step] = os.path.getmtime("output/own")
+            write(f"output/own/{step}", step)
+            write(f"output/{step}", step)
+
+        os.mkdir("output")
+        times: dict[int, float] = {}
+        checkpoint = interrupt(lambda: create_loop(body))
+        expected = times[3]
+        write("output/notes", "of the user")
+        edited = os.path.getmtime("output")
+        start(lambda: create_loop(body)).load(3, checkpoint)
+        assert os.path.getmtime("output/own") == expected
+        assert os.path.getmtime("output") >= edited
 
     @pytest.mark.long
     @pytest.mark.needs("tensorboard")

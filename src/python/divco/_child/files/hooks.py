@@ -238,7 +238,7 @@ def _use_path(
             current.note_missing(path)
         raise
     is_altered = isinstance(result, os.stat_result) and result.st_ctime_ns != result.st_mtime_ns
-    return _date_by_write(result) if is_altered and current.is_output(path) else result
+    return _date_by_write(result) if is_altered and current.is_output(path, stat.S_ISDIR(result.st_mode)) else result
 
 
 def _date_by_write(status: Any) -> os.stat_result:

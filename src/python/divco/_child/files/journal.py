@@ -41,6 +41,7 @@ class Entry:
     Attributes:
         before, after: Its stamps. `after` is None until the write is sealed.
         writer, previous: Its writer in the store since the change, and before it.
+        folder_time: The mtime of its folder before the change, in nanoseconds.
     """
 
     path: str
@@ -49,6 +50,7 @@ class Entry:
     writer: str
     previous: str
     inode: int | None = None
+    folder_time: int | None = None
 
 
 class Journal:
@@ -83,7 +85,7 @@ class Journal:
                 has_gap = entry is not None and entry.after not in (None, now)
                 writer = SHARED if has_gap or not found.startswith(self._trial) else writer
             if entry is None or not is_continued:
-                entry = Entry(path, now, None, writer, found, _read_inode(path))
+                entry = Entry(path, now, None, writer, found, _read_inode(path), _read_folder_time(path))
                 _remove(self._name_kept(path))
             if entry.before and now and change is not Change.APPEND:
                 self._keep(path, change)
@@ -235,8 +237,22 @@ class Journal:
         for entry in own:
             self._put_back(entry)
             self.store.set_writer(entry.path, entry.previous)
+        self._date_folders(own)
         self._drop(entries)
         return [entry.path for entry in own]
+
+    def _date_folders(self, undone: list[Entry]) -> None:
+        """Gives the trial's folders, and those that have come back, their times again. Loops rotate them by age."""
+        restored = {entry.path for entry in undone if entry.before}
+        times: dict[str, int] = {}
+        for entry in undone:
+            if entry.folder_time is not None:
+                folder = os.path.dirname(entry.path)
+                times[folder] = min(entry.folder_time, times.get(folder, entry.folder_time))
+        for folder, time in times.items():
+            if folder in restored or (self._trial and self.store.read_writer(folder).startswith(self._trial)):
+                with contextlib.suppress(OSError):
+                    os.utime(folder, ns=(time, time))
 
     def _is_undoable(self, entry: Entry) -> bool:
         has_moved = paths.resolve(entry.path, follows=False) != entry.path  # its folder has become a link
@@ -308,6 +324,13 @@ def _move_back(kept: str, path: str) -> None:
 def _read_inode(path: str) -> int | None:
     """Returns None for anything but a file."""
     return os.stat(path).st_ino if os.path.isfile(path) and not os.path.islink(path) else None
+
+
+def _read_folder_time(path: str) -> int | None:
+    try:
+        return os.stat(os.path.dirname(path)).st_mtime_ns
+    except OSError:
+        return None
 
 
 def _remove(path: str) -> None:

@@ -85,8 +85,8 @@ class Scope:
         """Returns True if what is appended to an existing file goes to a private copy."""
         return path not in self.created
 
-    def is_output(self, file: Any) -> bool:
-        """Returns True for one of the latest files that the trial has written."""
+    def is_output(self, file: Any, is_folder: bool) -> bool:
+        """Returns True for one of the latest files that the trial has written, and for a folder of its steps."""
         return False
 
     def note_read(self, file: Any) -> None: ...

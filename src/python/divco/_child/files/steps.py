@@ -170,11 +170,14 @@ class Steps:
         self.ledger.add("name", {f"{self._shard} {one.name}": [one.text, path] for one in named})
         self.variables = [variable for variable in self.variables if variable not in named]
 
-    def is_output(self, file: Any) -> bool:
-        if not self._is_strict or isinstance(file, int) or os.path.basename(os.fsdecode(file)) not in self._file_names:
+    def is_output(self, file: Any, is_folder: bool) -> bool:
+        if not self._is_strict or isinstance(file, int):
+            return False
+        if not is_folder and os.path.basename(os.fsdecode(file)) not in self._file_names:
             return False
         with pausing():
-            return paths.resolve(file) in self._contents
+            path = paths.resolve(file)
+        return self.ledger.has_written(path) if is_folder else path in self._contents
 
     def check_read(self, file: Any) -> None:
         """Raises StepError for a file that the loop's script wouldn't find with its present content."""
@@ -258,8 +261,8 @@ class _Journaled(Scope):
         steps = self._steps
         return steps.position < steps.done and steps.ledger.facts["undone"].get(path, 0) < steps.done
 
-    def is_output(self, file: Any) -> bool:
-        return self._steps.is_output(file)
+    def is_output(self, file: Any, is_folder: bool) -> bool:
+        return self._steps.is_output(file, is_folder)
 
     def note_read(self, file: Any) -> None:
         self._steps.check_read(file)
