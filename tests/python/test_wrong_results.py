@@ -36,7 +36,6 @@ WARNINGS = {
     "the user may have meant it": {
         "_child/data/planning.py:_limit_epochs",
         "_child/data/planning.py:_warn_of_copies",
-        "_child/files/setups.py:note_read",
         "_child/training/loop/agreement.py:refuse_drift",
         "_child/worker.py:_create_source",
         "_child/worker.py:_warn_of_collectives",
