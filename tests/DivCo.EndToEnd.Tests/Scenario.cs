@@ -19,10 +19,17 @@ internal sealed class Scenario : IAsyncDisposable
 {
     private const int ShownLines = 100;
 
+    /// <summary>Commands that compute nothing. On null GPUs, they would get no warm host.</summary>
+    private static readonly string[] _clients = ["board", "devices", "get", "stop", "submit", "why"];
+
+    /// <summary>Commands that turn to the usual address unless they get a server or a folder. The developer may have a real server there.</summary>
+    private static readonly string[] _readers = ["delete", "extend", "generate", "get", "list", "logs", "why"];
+
     private readonly TemporaryFolder _folder = new();
     private readonly MarkedProcesses _processes;
     private readonly List<DivcoProcess> _started = [];
     private readonly List<Server> _servers = [];
+    private readonly HashSet<string> _gpuVariables = [];
 
     public Scenario() => _processes = new MarkedProcesses(Folder);
 
@@ -61,7 +68,7 @@ internal sealed class Scenario : IAsyncDisposable
     /// <summary>What the null GPUs of all processes have logged so far.</summary>
     public NullGpuLog GpuLog => NullGpuLog.Read(Environment["NULLGPU_LOG"]);
 
-    /// <summary>Gives null GPUs to all processes that start from now on. Skips the test if this machine can't have them.</summary>
+    /// <summary>Gives null GPUs to all processes that start from now on, except clients. Skips the test if this machine can't have them.</summary>
     public void UseNullGpus(int count)
     {
         Assert.SkipWhen(NullGpus.Missing is not null, NullGpus.Missing ?? "");
@@ -69,6 +76,7 @@ internal sealed class Scenario : IAsyncDisposable
         foreach (var (name, value) in NullGpus.Variables(count, log))
         {
             Environment[name] = value;
+            _gpuVariables.Add(name);
         }
     }
 
@@ -100,8 +108,28 @@ internal sealed class Scenario : IAsyncDisposable
         _started.Where(process => process.Name == name).SelectMany(process => process.Errors.Lines);
 
     /// <summary>Starts a divco command, such as <c>Divco("run", "sweep.yaml")</c>, in the background.</summary>
-    public DivcoProcess Divco(params string[] arguments) =>
-        Start($"divco {arguments.FirstOrDefault()}", Installation.Divco, arguments);
+    public DivcoProcess Divco(params string[] arguments)
+    {
+        var environment = ListVariables();
+        var command = arguments.FirstOrDefault();
+
+        // A client that checks a loop starts its Python, which may need the null GPUs' libraries.
+        if (_clients.Contains(command) && !arguments.Contains("--here") && !environment.ContainsKey("DIVCO_PYTHON"))
+        {
+            environment = environment.Where(variable => !IsForGpus(variable.Key)).ToDictionary();
+        }
+
+        var hasPlace = environment.ContainsKey("DIVCO_SERVER") || arguments.Intersect(["--server", "--results"]).Any();
+        if (_readers.Contains(command) && !hasPlace && _processes.Running("divco", "run").Count == 0)
+        {
+            arguments = [.. arguments, "--results", Results];
+        }
+
+        return Launch($"divco {command}", Installation.Divco, arguments, environment);
+
+        bool IsForGpus(string name) =>
+            _gpuVariables.Contains(name) || name.StartsWith("NULLGPU_", StringComparison.Ordinal);
+    }
 
     /// <summary>Runs a divco command to its end.</summary>
     public async Task<CommandResult> Run(params string[] arguments)
@@ -139,33 +167,15 @@ internal sealed class Scenario : IAsyncDisposable
         params IEnumerable<KeyValuePair<string, string>> variables
     )
     {
-        var environment = new Dictionary<string, string>(Environment) { [_processes.Mark.Key] = _processes.Mark.Value };
-        if (Servers.FirstOrDefault(server => server.IsServing) is { } serving)
-        {
-            environment["DIVCO_SERVER"] = serving.Address.ToString();
-        }
-
-        foreach (var (key, value) in Identity?.Variables ?? [])
-        {
-            environment[key] = value;
-        }
-
+        var environment = ListVariables();
         foreach (var (key, value) in variables)
         {
             environment[key] = value;
         }
 
-        var process = node is null
-            ? new DivcoProcess(name, program, arguments, environment, Folder)
-            : new DivcoProcess(
-                name,
-                Network.Ip,
-                ["netns", "exec", node.Namespace, program, .. arguments],
-                environment,
-                Folder
-            );
-        _started.Add(process);
-        return process;
+        return node is null
+            ? Launch(name, program, arguments, environment)
+            : Launch(name, Network.Ip, ["netns", "exec", node.Namespace, program, .. arguments], environment);
     }
 
     public async ValueTask DisposeAsync()
@@ -183,5 +193,33 @@ internal sealed class Scenario : IAsyncDisposable
         _servers.ForEach(server => server.Dispose());
         _started.ForEach(process => process.Dispose());
         _folder.Dispose();
+    }
+
+    private Dictionary<string, string> ListVariables()
+    {
+        var environment = new Dictionary<string, string>(Environment) { [_processes.Mark.Key] = _processes.Mark.Value };
+        if (Servers.FirstOrDefault(server => server.IsServing) is { } serving)
+        {
+            environment["DIVCO_SERVER"] = serving.Address.ToString();
+        }
+
+        foreach (var (key, value) in Identity?.Variables ?? [])
+        {
+            environment[key] = value;
+        }
+
+        return environment;
+    }
+
+    private DivcoProcess Launch(
+        string name,
+        string program,
+        IEnumerable<string> arguments,
+        Dictionary<string, string> environment
+    )
+    {
+        var process = new DivcoProcess(name, program, arguments, environment, Folder);
+        _started.Add(process);
+        return process;
     }
 }

@@ -56,7 +56,7 @@ internal sealed class Redis
     public void Resume() => _process.Send(Signal.Continue);
 
     /// <summary>Makes Redis a read-only replica of a primary that doesn't exist, so that it keeps its data.</summary>
-    public Task Demote() => Execute("REPLICAOF 127.0.0.1 1");
+    public Task Demote() => Execute($"REPLICAOF 127.0.0.1 {FreePorts.Take()}");
 
     public Task Promote() => Execute("REPLICAOF NO ONE");
 

@@ -18,7 +18,9 @@ public sealed class OtherToolsTests
         TestPython.Run(
             scenario.Folder,
             $$"""
-            import json, pathlib, mlflow
+            import json, os, pathlib
+            os.environ["MLFLOW_DISABLE_TELEMETRY"] = "true"
+            import mlflow
             mlflow.set_tracking_uri("{{mlflow.Address}}")
             client, trial = mlflow.MlflowClient(), pathlib.Path("results/mine/trials/0")
             [run] = client.search_runs([client.get_experiment_by_name("mine").experiment_id])
@@ -86,8 +88,9 @@ public sealed class OtherToolsTests
     public async Task Run_warns_once_if_MLflow_is_unreachable()
     {
         await using var scenario = new Scenario();
-        scenario.Environment["MLFLOW_TRACKING_URI"] = "http://127.0.0.1:1";
-        Assert.Mentions(Assert.Single(Warnings(await Run(scenario))), "MLflow", "127.0.0.1:1");
+        var nobody = $"127.0.0.1:{FreePorts.Take()}";
+        scenario.Environment["MLFLOW_TRACKING_URI"] = $"http://{nobody}";
+        Assert.Mentions(Assert.Single(Warnings(await Run(scenario))), "MLflow", nobody);
     }
 
     [Fact]
