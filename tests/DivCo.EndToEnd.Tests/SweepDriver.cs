@@ -70,6 +70,17 @@ internal sealed class SweepDriver(Scenario scenario, string id)
             sweep.Status.Trials.Any(it => it.Id == $"{id}/{trial}" && it.Checkpoint?.Step >= step)
         );
 
+    /// <summary>Waits until the only trial has trained some steps on this many devices, in a later quorum than <paramref name="after"/>.</summary>
+    public async Task<Trial> WaitForQuorum(int devices, Trial? after = null)
+    {
+        var formed = await WaitUntil($"train on {devices} devices", sweep =>
+            sweep.Status.Trials is [{ State: State.Running } trial]
+            && trial.Devices.Count == devices
+            && trial.Epoch > (after?.Epoch ?? 0)
+        );
+        return (await WaitForStep(formed.Status.Trials[0].Step + 5)).Status.Trials[0];
+    }
+
     public Task<Sweep> WaitForSuccess() => WaitForEnd(State.Succeeded);
 
     public Task<Sweep> WaitForEnd(State state) =>

@@ -1,21 +1,15 @@
+using DivCo.Api.V1;
+
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>
 /// An undisturbed sweep, trained once for all tests. Sweeps that are killed, stopped and resumed must end with the same hashes.
-/// Unless it's elastic, it trains on one worker instead of two, so the comparison also covers the number of workers.
+/// A sweep for two workers trains on one, so the comparison also covers the number of workers.
 /// </summary>
 internal sealed class BaselineRun
 {
     /// <summary>A sweep that trains for only a second or two, for tests that stop and resume it.</summary>
     public static readonly BaselineRun Short = new(Specs.Tiny(steps: 60, every: 10));
-
-    /// <summary>A sweep that trains long enough to be disturbed several times, on one to three devices.</summary>
-    public static readonly BaselineRun Elastic = new(
-        Specs
-            .Tiny(steps: 400, every: 100)
-            .Replace("{workers: 2}", "{workers: [1, 3]}")
-            .Replace("report_every: 2", "report_every: 1")
-    );
 
     private readonly Lazy<Task<Hashes>> _hashes;
 
@@ -26,6 +20,13 @@ internal sealed class BaselineRun
     }
 
     public string Spec { get; }
+
+    /// <summary>Checks that a sweep of <see cref="Specs.Tiny"/> has the hashes of a single worker that trains to the same step.</summary>
+    public static async Task MustEqual(Sweep sweep)
+    {
+        var step = sweep.Status.Trials.Single().Checkpoint.Step;
+        Assert.Equal(await new BaselineRun(Specs.Tiny(step, every: step)).Hashes(), Scenarios.Hashes.From(sweep));
+    }
 
     public Task<Hashes> Hashes() => _hashes.Value;
 

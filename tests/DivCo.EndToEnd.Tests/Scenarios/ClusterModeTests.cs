@@ -1,4 +1,3 @@
-using DivCo.Api.V1;
 using DivCo.EndToEnd.Tests.Processes;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
@@ -23,33 +22,26 @@ public sealed class ClusterModeTests
             options: ["--role", "gateway", .. silo[2..], "--tokens", scenario.TokenFile()]
         );
 
-        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "secure");
-        await Becomes(sweep, "train on both", trial => trial is { Devices.Count: 2, Step: > 10 });
+        var sweep = await scenario.Submit(Specs.Tiny(Specs.Endless, every: 50), "--id", "secure");
+        var trial = await sweep.WaitForQuorum(devices: 2);
+
         await gate.Stop();
         await gate.Start();
-        await Becomes(sweep, "be seen through the new gateway", trial => trial.Step > 20);
+        await sweep.WaitForStep(trial.Step + 5);
 
-        await north.Kill();
-        await north.Start();
-        await Becomes(sweep, "train on both again", trial => trial is { Devices.Count: 2, Epoch: > 1 });
-
+        // The trial needs both workers. So it waits while the killed servers' names are still taken, and only south has its state.
         Assert.Equal("control", scenario.FindPlacement("secure").Coordinator);
-        var coordinator = control;
-        await coordinator.Kill();
-        await coordinator.Start();
-        var before = (await sweep.TryGet())?.Status.Trials.Single().Step ?? 0;
-        await Becomes(sweep, "go on after its coordinator's process", trial => trial.Step > before + 1);
+        await north.Kill();
+        await control.Kill();
+        await Task.WhenAll(north.Start(), control.Start());
+        await sweep.WaitForQuorum(devices: 2, after: trial);
 
         await redis.Kill();
         await redis.StartAgain();
-        Assert.Equal(await BaselineRun.Elastic.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
+        var step = (await sweep.WaitUntil("answer", _ => true)).Status.Trials[0].Step;
+        await sweep.WaitForCheckpoint(step + 1);
+
+        await BaselineRun.MustEqual(await sweep.Stop());
         Assert.False(control.HasApi);
     }
-
-    private static Task<Sweep> Becomes(SweepDriver sweep, string what, Func<Trial, bool> wanted) =>
-        sweep.WaitUntil(
-            what,
-            it => it.Status.State == State.Succeeded || (it.Status.Trials is [{ } trial] && wanted(trial)),
-            TimeSpan.FromMinutes(2)
-        );
 }

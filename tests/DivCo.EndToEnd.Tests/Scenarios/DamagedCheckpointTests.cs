@@ -7,13 +7,11 @@ public sealed class DamagedCheckpointTests
     {
         await using var scenario = new Scenario();
         var undisturbed = await BaselineRun.Short.Hashes();
-        var north = await scenario.Server("north");
-        var south = await scenario.Server("south");
+        var server = await scenario.Server("only", devices: 2);
         var sweep = await scenario.Submit(BaselineRun.Short.Spec, "--id", "by-hand");
         await sweep.WaitForCheckpoint(step: 20);
         var newest = (await sweep.ListCheckpoints())[^1];
-        await north.Kill();
-        await south.Kill();
+        await server.Kill();
 
         // Flip one bit in the newest checkpoint that the API listed, and in any checkpoint written since then.
         foreach (
@@ -28,13 +26,10 @@ public sealed class DamagedCheckpointTests
             await File.WriteAllBytesAsync(file, bytes, TestContext.Current.CancellationToken);
         }
 
-        await north.Start();
-        await south.Start();
+        await server.Start();
         Assert.Equal(undisturbed, Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), new LossReports(scenario.Results, "by-hand").Steps);
-        Assert.Contains(scenario.Servers, server =>
-            server.Process.Errors.Text.Contains($"{newest.Name} is not used", StringComparison.Ordinal)
-        );
+        Assert.Contains($"{newest.Name} is not used", server.Process.Errors.Text, StringComparison.Ordinal);
 
         // Every listed checkpoint exists and is complete, and there are no others.
         var listed = await sweep.ListCheckpoints();

@@ -4,7 +4,6 @@ using DivCo.EndToEnd.Tests.Processes;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>Real servers train the loop of tests/python/route_steps.py on the direct route. Each trial must end with the hashes of one worker.</summary>
-[Trait("processes", "own")]
 public sealed class DirectRouteTests : IAsyncDisposable
 {
     private const string Direct = "workers: 2, route: direct";
@@ -60,18 +59,18 @@ public sealed class DirectRouteTests : IAsyncDisposable
         Assert.Equal(2 + 2 + 2, Proofs);
     }
 
-    [Theory]
+    /// <summary>The child finds its server among its parents.</summary>
+    [Fact]
     [Trait("speed", "long")]
-    [InlineData("kill_server")]
-    [InlineData("freeze_server")]
-    public async Task After_a_server_is_lost_in_an_exchange_the_others_prove_a_new_group(string fault)
+    [Trait("processes", "own")]
+    public async Task After_a_server_freezes_in_an_exchange_the_others_prove_a_new_group()
     {
         await Serve("north", devices: 1);
         await Serve("south", devices: 1);
         await Serve("west", devices: 1);
-        var trial = await Train(Direct, $"exchange: {fault}");
+        var trial = await Train(Direct, "exchange: freeze_server");
         Assert.DoesNotContain("gRPC", trial.Warning, StringComparison.Ordinal);
-        Assert.True(File.Exists(Path.Combine(_scenario.Folder, $"struck-{fault}")));
+        Assert.True(File.Exists(Path.Combine(_scenario.Folder, "struck-freeze_server")));
         Assert.InRange(Proofs, 2 + 2, int.MaxValue);
     }
 

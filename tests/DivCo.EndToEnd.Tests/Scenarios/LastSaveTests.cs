@@ -44,8 +44,7 @@ public sealed class LastSaveTests
                 && report.GetProperty("step").GetInt32() == step
                 && report.GetProperty("kind").ValueEquals("checkpoint")
         );
-        var baseline = new BaselineRun(Specs.Tiny(steps: stopped.Status.Trials[0].Checkpoint.Step, every: Never));
-        Assert.Equal(await baseline.Hashes(), Hashes.From(stopped));
+        await BaselineRun.MustEqual(stopped);
     }
 
     [Fact]

@@ -12,9 +12,11 @@ internal sealed class LossReports(string results, string sweep)
     private const int TailBytes = 4096;
     private readonly string _file = Path.Combine(results, sweep, "trials", "0", "metrics.jsonl");
 
+    /// <summary>All reports in the order of the file. A trial that returns to a checkpoint removes those of later steps.</summary>
+    public IReadOnlyList<LossReport> All => [.. File.ReadLines(_file).Select(Parse).OfType<LossReport>()];
+
     /// <summary>Reported steps in the order of the file.</summary>
-    public IReadOnlyList<int> Steps =>
-        [.. File.ReadLines(_file).Select(Parse).OfType<LossReport>().Select(report => report.Step)];
+    public IReadOnlyList<int> Steps => [.. All.Select(report => report.Step)];
 
     /// <summary>Returns the newest report. Null if there is none yet.</summary>
     public LossReport? Last()

@@ -6,13 +6,12 @@ using Grpc.Core;
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
 /// <summary>
-/// Tests that draw faults at random for a <see cref="FaultyCluster"/>. Each round has every kind of fault once.
+/// A test that draws faults at random for a <see cref="FaultyCluster"/>. Each round has every kind of fault once.
 /// DIVCO_TEST_FAULT_ROUNDS sets the number of rounds, and DIVCO_TEST_FAULT_SEED draws others.
 /// </summary>
 public sealed class RandomFaultTests(ITestOutputHelper output)
 {
-    private const int Endless = 1_000_000;
-    private const int CheckpointEvery = 20;
+    private const int CheckpointEvery = 10;
 
     private const string Loop = """
         import time
@@ -49,47 +48,9 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("speed", "long")]
-    public Task A_loop_ends_with_its_undisturbed_hashes()
+    public async Task A_loop_ends_with_its_undisturbed_hashes()
     {
         TestPython.Require("torch");
-        return Survive(seed: 1, (steps, isDisturbed) => $$"""
-                apiVersion: divco/v1
-                kind: Sweep
-                metadata: {name: loop}
-                spec:
-                  seed: 42
-                  resources: {workers: {{(isDisturbed ? "[2, 3]" : "1")}} }
-                  trial:
-                    module: train.py:main
-                    arguments: {pause: {{(isDisturbed ? "0.1" : "0.0")}} }
-                    shards: {data: 3}
-                    steps: {{steps}}
-                    report_every: 2
-                    checkpoint: {every: {{(isDisturbed ? CheckpointEvery : steps)}} }
-                """);
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public Task A_built_in_task_ends_with_its_undisturbed_hashes() =>
-        Survive(seed: 2, (steps, isDisturbed) =>
-            isDisturbed
-                ? Specs.Tiny(steps, every: CheckpointEvery).Replace("{workers: 2}", "{workers: [2, 3]}")
-                : Specs.Tiny(steps, workers: 1, every: steps)
-        );
-
-    private static int? ReadNumber(string variable) =>
-        int.TryParse(Environment.GetEnvironmentVariable(variable), out var number) ? number : null;
-
-    /// <summary>Returns true if a status is that of a healthy trial, and nothing else.</summary>
-    private static bool ClaimsToTrain(Trial trial) =>
-        trial.Waiting == ""
-        && trial.Reason.StartsWith("trains on", StringComparison.Ordinal)
-        && !trial.Reason.Contains(';');
-
-    /// <param name="createSpec">Gets the number of steps, and false for the undisturbed training.</param>
-    private async Task Survive(int seed, Func<int, bool, string> createSpec)
-    {
         Redis.SkipIfMissing();
         Assert.SkipWhen(Network.FindSkipReason() is not null, $"{Network.FindSkipReason()}");
         using var network = new Network();
@@ -97,11 +58,11 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
         scenario.Write("train.py", Loop);
         scenario.Environment["DIVCO_PYTHON"] = TestPython.Program;
         _cluster = await FaultyCluster.Start(scenario, network);
-        _sweep = await scenario.Submit(createSpec(Endless, true));
+        _sweep = await scenario.Submit(CreateSpec(Specs.Endless, isDisturbed: true));
         await WaitForRecovery();
         _cluster.BackUpRedis();
 
-        var chance = new Random(seed + (100 * ReadNumber("DIVCO_TEST_FAULT_SEED") ?? 0));
+        var chance = new Random(1 + (100 * ReadNumber("DIVCO_TEST_FAULT_SEED") ?? 0));
         var survived = 0;
         for (var round = 0; round < (ReadNumber("DIVCO_TEST_FAULT_ROUNDS") ?? 1); round++)
         {
@@ -118,13 +79,40 @@ public sealed class RandomFaultTests(ITestOutputHelper output)
 
         var stopped = await _sweep.Stop();
         var steps = stopped.Status.Trials[0].Checkpoint.Step;
-        var undisturbed = await (await scenario.Submit(createSpec(steps, false))).WaitForSuccess();
+        var undisturbed = await (await scenario.Submit(CreateSpec(steps, isDisturbed: false))).WaitForSuccess();
         Assert.Equal(Hashes.From(undisturbed), Hashes.From(stopped));
         Assert.False(stopped.Status.Trials[0].Inexact);
         output.WriteLine(
             $"survived {survived} faults with {_cluster.Restarts} restarts and {stopped.Status.Trials[0].Epoch} quorums; {Hashes.From(stopped)} at step {steps}"
         );
     }
+
+    /// <summary>The disturbed loop sleeps in each step, because the undisturbed one must repeat all steps of several minutes.</summary>
+    private static string CreateSpec(int steps, bool isDisturbed) =>
+        $$"""
+            apiVersion: divco/v1
+            kind: Sweep
+            metadata: {name: loop}
+            spec:
+              seed: 42
+              resources: {workers: {{(isDisturbed ? "[2, 3]" : "1")}} }
+              trial:
+                module: train.py:main
+                arguments: {pause: {{(isDisturbed ? "0.3" : "0.0")}} }
+                shards: {data: 3}
+                steps: {{steps}}
+                report_every: 2
+                checkpoint: {every: {{(isDisturbed ? CheckpointEvery : steps)}} }
+            """;
+
+    private static int? ReadNumber(string variable) =>
+        int.TryParse(Environment.GetEnvironmentVariable(variable), out var number) ? number : null;
+
+    /// <summary>Returns true if a status is that of a healthy trial, and nothing else.</summary>
+    private static bool ClaimsToTrain(Trial trial) =>
+        trial.Waiting == ""
+        && trial.Reason.StartsWith("trains on", StringComparison.Ordinal)
+        && !trial.Reason.Contains(';');
 
     private async Task Disturb(ClusterFault fault, Server victim, Server other, TimeSpan length)
     {

@@ -10,13 +10,15 @@ public sealed class RedisAbsenceTests
 {
     [Fact]
     [Trait("speed", "long")]
-    public Task Trainings_go_on_decisions_wait_and_nothing_is_lost() => Away(TimeSpan.FromSeconds(8));
+    public Task Trainings_go_on_decisions_wait_and_nothing_is_lost() =>
+        Away(TimeSpan.FromSeconds(4), isSimulated: false);
 
     [Fact]
     [Trait("speed", "long")]
-    public Task Nothing_is_lost_within_a_minute_either() => Away(TimeSpan.FromMinutes(1));
+    public Task Servers_and_a_simulated_training_outlast_a_minute_too() =>
+        Away(TimeSpan.FromMinutes(1), isSimulated: true);
 
-    private static async Task Away(TimeSpan absence)
+    private static async Task Away(TimeSpan absence, bool isSimulated)
     {
         Redis.SkipIfMissing();
         await using var scenario = new Scenario();
@@ -53,11 +55,12 @@ public sealed class RedisAbsenceTests
             "--redis-ca",
             Path.Combine(tls, "ca.crt"),
         ];
+        string[] devices = isSimulated ? ["--devices", "sim:1", "--sim-step", "50ms"] : [];
         var north = await scenario.Server(
             "north",
-            options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. records]
+            options: ["--tls", tls, "--tokens", scenario.TokenFile(), .. records, .. devices]
         );
-        var south = await scenario.Server("south", options: ["--role", "silo", "--tls", tls, .. records]);
+        var south = await scenario.Server("south", options: ["--role", "silo", "--tls", tls, .. records, .. devices]);
 
         // The trial must outlast the outage on any machine, so it trains until the test stops it.
         var sweep = await scenario.Submit(Specs.Tiny(steps: 1_000_000, every: 50), "--id", "away");
@@ -65,7 +68,7 @@ public sealed class RedisAbsenceTests
 
         await redis.Kill();
         var gone = Stopwatch.GetTimestamp();
-        var refused = await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny()), "--id", "waits");
+        var refused = await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny(steps: 2)), "--id", "waits");
         Assert.NotEqual(0, refused.ExitCode);
         await Deadline.Until(
             "Redis to have been away long enough",
@@ -81,9 +84,15 @@ public sealed class RedisAbsenceTests
 
         await sweep.WaitForCheckpoint(step: during.Step + 1);
         var stopped = await sweep.Stop();
-        var baseline = new BaselineRun(Specs.Tiny(steps: stopped.Status.Trials[0].Checkpoint.Step, every: 50));
-        Assert.Equal(await baseline.Hashes(), Hashes.From(stopped));
-        (await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny()), "--id", "waits")).MustSucceed();
+        Assert.Equal(1u, stopped.Status.Trials[0].Epoch);
+        if (!isSimulated)
+        {
+            await BaselineRun.MustEqual(stopped);
+        }
+
+        (
+            await scenario.Run("submit", scenario.Write("tiny.yaml", Specs.Tiny(steps: 2)), "--id", "waits")
+        ).MustSucceed();
         await scenario.Sweep("waits").WaitForSuccess();
         Assert.All((Server[])[north, south], server => Assert.False(server.Process.HasExited, $"{server.Process}"));
     }

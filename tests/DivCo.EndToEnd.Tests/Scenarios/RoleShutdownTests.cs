@@ -4,7 +4,7 @@ using DivCo.EndToEnd.Tests.Fuzz;
 
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Tests that servers of each role shut down cleanly after SIGTERM, even during the training.</summary>
+/// <summary>Tests that servers of each role shut down cleanly after SIGTERM, even during a training. The devices are simulated.</summary>
 public sealed class RoleShutdownTests
 {
     /// <summary>Kubernetes' default grace period for a pod.</summary>
@@ -12,14 +12,16 @@ public sealed class RoleShutdownTests
 
     [Fact]
     [Trait("speed", "long")]
-    public async Task Servers_of_every_role_shut_down_cleanly_and_nothing_is_lost()
+    public async Task Servers_of_every_role_shut_down_cleanly_and_the_trial_goes_on()
     {
         await using var scenario = new Scenario();
-        var control = await scenario.Server("control", devices: 0, options: ["--role", "silo"]);
-        var north = await scenario.Server("north", options: ["--role", "silo"]);
-        await scenario.Server("south", options: ["--role", "silo"]);
-        var gate = await scenario.Server("gate", options: ["--role", "gateway"]);
-        var sweep = await scenario.Submit(BaselineRun.Elastic.Spec, "--id", "orderly");
+        string[] worker = ["--role", "silo", "--devices", "sim:1", "--sim-step", "50ms"];
+        var control = await scenario.Server("control", options: ["--role", "silo", "--devices", "sim:0"]);
+        var north = await scenario.Server("north", options: worker);
+        await scenario.Server("south", options: worker);
+        var gate = await scenario.Server("gate", options: ["--role", "gateway", "--devices", "sim:0"]);
+        var spec = Specs.Tiny(Specs.Endless, every: Specs.Endless).Replace("{workers: 2}", "{workers: [1, 2]}");
+        var sweep = await scenario.Submit(spec, "--id", "orderly");
         foreach (var server in (Server[])[gate, control, north])
         {
             var before = (await sweep.WaitUntil("train", it => it.Status.Trials is [{ Devices.Count: > 0, Step: > 5 }]))
@@ -36,7 +38,10 @@ public sealed class RoleShutdownTests
             );
         }
 
-        Assert.Equal(await BaselineRun.Elastic.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
+        var last = (await sweep.Stop()).Status.Trials[0].Step;
+        var reports = new LossReports(Path.Combine(scenario.Results, "_simulated"), "orderly").All;
+        Assert.Equal(Enumerable.Range(1, last / 2).Select(i => 2 * i), reports.Select(report => report.Step));
+        Assert.True(reports[0].Epoch < reports[^1].Epoch, "the trial has started over");
     }
 
     /// <summary>

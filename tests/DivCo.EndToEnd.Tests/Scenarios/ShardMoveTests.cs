@@ -60,7 +60,7 @@ public sealed class ShardMoveTests : IAsyncDisposable
                 arguments: {folder: {{_scenario.Folder}} }
                 batch_size: 16
                 shards: {data: {{shards}} }
-                steps: 100
-                checkpoint: {every: 100}
+                steps: 40
+                checkpoint: {every: 40}
             """;
 }

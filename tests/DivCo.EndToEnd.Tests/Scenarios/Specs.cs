@@ -1,8 +1,11 @@
 namespace DivCo.EndToEnd.Tests.Scenarios;
 
-/// <summary>Sweep files with very small but complete networks. A step takes about 20 ms.</summary>
+/// <summary>Sweep files with very small but complete networks. A step takes about 15 ms for each shard, and a checkpoint 200 ms.</summary>
 internal static class Specs
 {
+    /// <summary>More steps than any test waits for.</summary>
+    public const int Endless = 1_000_000;
+
     public static string Tiny(int steps = 12, int workers = 2, int every = 4) =>
         $$"""
             apiVersion: divco/v1

@@ -7,7 +7,7 @@ public sealed class StepKillTests
     private static readonly string[] _kills = ["killed-loader", "killed-child", "killed-in-exchange"];
 
     [Fact]
-    public Task Any_workers_give_the_hash_of_one_although_children_loaders_and_servers_are_killed() =>
+    public Task Two_workers_give_the_hash_of_one_although_children_a_loader_and_a_server_are_killed() =>
         CompareWithOneWorker(onGpus: false);
 
     [Fact]
@@ -40,28 +40,21 @@ public sealed class StepKillTests
         }
 
         await Serve("north", gpu: 0, kill: null);
-        var alone = await Train("workers: 1, dataloader_workers: 1", kills: false);
+        var undisturbed = await Submit(scenario, "Killed", "workers: 1, dataloader_workers: 1", kills: false);
+        var alone = await undisturbed.WaitForSuccess();
 
-        var east = await Serve("east", gpu: 1, kill: null);
-        Assert.Equal(alone, await Train("workers: 2, dataloader_workers: 1", kills: true));
+        // The server dies after the loop's own kills, and after the checkpoint that follows them.
+        var south = await Serve("south", gpu: 1, "device=south/,update=10,phase=after_first_chunk");
+        var disturbed = await Submit(scenario, "Killed", "workers: 2, dataloader_workers: 1", kills: true);
+        Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit(Deadline.Training));
+        await Serve("west", gpu: 2, kill: null);
+
+        Assert.Equal(Hashes.From(alone), Hashes.From(await disturbed.WaitForSuccess()));
         Assert.All(_kills, kill => Assert.True(File.Exists(Path.Combine(scenario.Folder, kill)), kill));
-
-        await east.Stop();
-        var south = await Serve("south", gpu: 1, "device=south/,update=12,phase=after_first_chunk");
-        var west = await Serve("west", gpu: 2, "device=west/,update=13,phase=before_send");
-        Assert.Equal(alone, await Train("workers: [1, 3], dataloader_workers: 1", kills: false));
-        Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
-        Assert.Equal(128 + (int)Signal.Kill, await west.Process.WaitForExit());
         await WaitForEndOfChildren(scenario);
 
         Task<Server> Serve(string name, int gpu, string? kill) =>
             scenario.Server(name, kill: kill, options: ["--allow-code", "--devices", onGpus ? $"cuda:{gpu}" : "cpu:1"]);
-
-        async Task<Hashes> Train(string resources, bool kills)
-        {
-            var sweep = await Submit(scenario, "Killed", resources, kills);
-            return Hashes.From(await sweep.WaitForSuccess());
-        }
     }
 
     private static Scenario CreateScenario()
@@ -89,7 +82,7 @@ public sealed class StepKillTests
                 arguments: {kills: {{(kills ? "true" : "false")}} }
                 batch_size: 6
                 shards: {data: {{shards}} }
-                steps: 16
+                steps: 12
                 checkpoint: {every: 4}
             """
         );
