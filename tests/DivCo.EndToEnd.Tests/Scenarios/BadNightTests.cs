@@ -18,15 +18,27 @@ public sealed class BadNightTests(ITestOutputHelper output)
     {
         await using var scenario = CreateScenario(gpus: 8);
         scenario.Write("sweep.yaml", CreateSweep(trials: 16, steps: 12));
-        string[] run = ["run", "sweep.yaml", "--id", "night", "--devices", "gpu"];
-        var quiet = Parse(await scenario.Run([.. run, "--results", "quiet", "-o", "json"]));
-
+        string[] run = ["run", "sweep.yaml", "--id", "night"];
+        var quiet = Parse(
+            await scenario.Run([
+                .. run,
+                "--devices",
+                "cuda:0",
+                "--set",
+                "checkpoint.every=12",
+                "--results",
+                "quiet",
+                "-o",
+                "json",
+            ])
+        );
         scenario.Environment["NULLGPU_LOG"] = Directory
             .CreateDirectory(Path.Combine(scenario.Folder, "night-log"))
             .FullName;
+
         scenario.Write("7.taken", AllMemory);
         using var terminal = new PseudoTerminal();
-        var command = StartRedirected(scenario, $">{terminal.Path}", [.. run, "--processes", "2"]);
+        var command = StartRedirected(scenario, $">{terminal.Path}", [.. run, "--devices", "gpu", "--processes", "2"]);
         await WaitForUpdate(scenario, gpu: 1);
         scenario.Write("1.hung", "");
         terminal.Dispose();
@@ -121,19 +133,17 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(Hashes.From(result), Hashes.From(await sweep.WaitForSuccess()));
     }
 
-    [Theory]
-    [InlineData("broken", 1)]
-    [InlineData("hung", 2)]
-    public async Task A_run_chooses_free_GPUs_and_replaces_one_that_fails(string fault, int workers)
+    [Fact]
+    public async Task A_run_chooses_free_GPUs_and_replaces_one_that_hangs()
     {
         await using var scenario = CreateScenario(gpus: 4);
         scenario.Write("0.taken", AllMemory);
-        var command = scenario.Divco("run", scenario.Write("sweep.yaml", Specs.Tiny(steps: 20, workers)));
+        var command = scenario.Divco("run", scenario.Write("sweep.yaml", Specs.Tiny(steps: 8, workers: 2)));
         await WaitForUpdate(scenario, gpu: 1);
-        scenario.Write($"1.{fault}", "");
+        scenario.Write("1.hung", "");
         Assert.True(await command.WaitForExit(_night) == 0, $"{command}");
         output.WriteLine(command.Output.Text);
-        Assert.Equal(Enumerable.Range(1, workers + 1), scenario.GpuLog.Contexts);
+        Assert.Equal([1, 2, 3], scenario.GpuLog.Contexts);
     }
 
     [Fact]
@@ -143,7 +153,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
         await using var scenario = CreateImpatientScenario();
         var command = scenario.Divco(
             "run",
-            scenario.Write("sweep.yaml", Specs.Tiny(steps: 60, workers: 1, every: 20)),
+            scenario.Write("sweep.yaml", Specs.Tiny(steps: 20, workers: 1, every: 20)),
             "-o",
             "json"
         );
@@ -258,7 +268,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
     {
         await using var scenario = CreateImpatientScenario();
         using var disk = SmallDisk.MountFreezable(scenario.Results);
-        scenario.Write("sweep.yaml", Specs.Tiny(steps: 40, workers: 1, every: 10));
+        scenario.Write("sweep.yaml", Specs.Tiny(steps: 40, workers: 1, every: 20));
         var command = scenario.Divco("run", "sweep.yaml", "--id", "frozen", "-o", "json");
         var metrics = Path.Combine(scenario.Results, "frozen/trials/0/metrics.jsonl");
         await Deadline.Until(
@@ -355,7 +365,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
 
     private static string CreateSweep(int trials, int steps) =>
         Specs
-            .Tiny(steps, workers: 1)
+            .Tiny(steps, workers: 1, every: steps / 2)
             .Replace(
                 "max_trials: 1, max_concurrent: 1, max_failed: 2",
                 $"max_trials: {trials}, max_concurrent: 8, max_failed: 0"

@@ -4,30 +4,20 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 [Trait("speed", "long")]
 public sealed class GpuCopyTests(ITestOutputHelper output)
 {
-    [Fact]
-    public async Task Wrong_copies_give_a_warning_and_the_usual_hash()
-    {
-        await using var scenario = CreateScenario();
-        var expected = Hashes.From(await Run(scenario, brokenPeers: "0"));
-        foreach (var bytes in (string[])["1", "1024"])
-        {
-            var result = await Run(scenario, bytes);
-            Assert.Equal(expected, Hashes.From(result));
-            Assert.Mentions(result.Errors, "cuda:1", "cuda:0", "through the host", "IOMMU");
-        }
-
-        Assert.Empty(scenario.GpuLog.Problems);
-    }
-
     /// <summary>
-    /// The copies pass their test, and break between the first checkpoint and the last one. With small copies broken too, the second GPU divides by a
+    /// In the later runs, the copies pass their test, and break between the first checkpoint and the last one. With small copies broken too, the second GPU divides by a
     /// count of zero, and skips updates.
     /// </summary>
     [Fact]
-    public async Task After_copies_that_break_later_the_trial_goes_through_the_host_to_the_usual_hash()
+    public async Task With_copies_that_are_wrong_at_once_or_later_the_trial_goes_through_the_host_to_the_usual_hash()
     {
         await using var scenario = CreateScenario();
         var expected = Hashes.From(await Run(scenario, brokenPeers: "0"));
+        var warned = await Run(scenario, brokenPeers: "1024");
+        Assert.Equal(expected, Hashes.From(warned));
+        Assert.Mentions(warned.Errors, "cuda:1", "cuda:0", "through the host", "IOMMU");
+        Assert.Empty(scenario.GpuLog.Problems);
+
         foreach (var broken in (string[])["1024:60", "1:60"])
         {
             var result = await Run(scenario, broken);

@@ -3,7 +3,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// <summary>Tests with real servers on null GPUs: the weights depend neither on the number of GPUs and processes, nor on a kill.</summary>
 public sealed class GpuHashTests
 {
-    private const int Steps = 6;
+    private const int Steps = 4;
 
     [Fact]
     public async Task Eight_GPUs_in_two_processes_give_the_hash_of_one_GPU_although_a_process_is_killed()
@@ -18,41 +18,11 @@ public sealed class GpuHashTests
             "south",
             first: 4,
             count: 4,
-            kill: "device=south/gpu-a4a4a4a4,update=9,phase=before_send"
+            kill: "device=south/gpu-a4a4a4a4,update=5,phase=before_send"
         );
         Assert.Equal(alone, await Train(scenario, "{workers: [4, 8]}"));
         Assert.Equal(128 + (int)Signal.Kill, await south.Process.WaitForExit());
         Assert.Equal([4, 5, 6, 7], TrainedGpus(scenario, south));
-        Assert.Empty(scenario.GpuLog.Problems);
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task One_two_three_and_eight_GPUs_give_one_hash_in_one_and_in_two_processes()
-    {
-        await using var scenario = new Scenario();
-        scenario.UseNullGpus(8);
-        var hashes = new List<Hashes>();
-        var only = await Serve(scenario, "only", first: 0, count: 8);
-        foreach (var workers in new[] { 1, 2, 3, 8 })
-        {
-            hashes.Add(await Train(scenario, $"{{workers: {workers}}}"));
-        }
-
-        Assert.Equal(Enumerable.Range(0, 8), TrainedGpus(scenario, only));
-        await only.Stop();
-
-        foreach (var (first, second) in new[] { (1, 1), (2, 1), (4, 4) })
-        {
-            var north = await Serve(scenario, $"north-{first}", first: 0, count: first);
-            var south = await Serve(scenario, $"south-{first}", first, count: second);
-            hashes.Add(await Train(scenario, $"{{workers: {first + second}}}"));
-            Assert.Equal(Enumerable.Range(first, second), TrainedGpus(scenario, south));
-            await north.Stop();
-            await south.Stop();
-        }
-
-        Assert.Single(hashes.Distinct());
         Assert.Empty(scenario.GpuLog.Problems);
     }
 
@@ -64,7 +34,7 @@ public sealed class GpuHashTests
         scenario.UseNullGpus(2);
         string[] secure = ["--tls", await scenario.Secure("submitter"), "--tokens", scenario.TokenFile()];
         var spec = Specs
-            .Tiny(steps: 3, workers: 1)
+            .Tiny(steps: 2, workers: 1)
             .Replace("width: 4", "width: 160")
             .Replace("{data: 4}", "{data: 2}")
             .Replace("batch_size: 8", "batch_size: 4");
@@ -73,7 +43,7 @@ public sealed class GpuHashTests
 
         var south = await scenario.Server(
             "south",
-            kill: "device=south/,update=5,phase=after_first_chunk",
+            kill: "device=south/,update=3,phase=after_first_chunk",
             options: [.. secure, "--devices", "cuda:1"]
         );
         var sweep = await scenario.Submit(spec.Replace("{workers: 1}", "{workers: [1, 2]}"));

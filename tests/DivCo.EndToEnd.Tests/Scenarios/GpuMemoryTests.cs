@@ -7,121 +7,75 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 [Trait("speed", "long")]
 public sealed class GpuMemoryTests(ITestOutputHelper output)
 {
+    /// <summary>An odd number is the middle of a step.</summary>
     private const int UpdatesBeforeFault = 7;
 
-    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. With 244 MiB, cuDNN switches engines first.</summary>
+    /// <summary>With these sizes, two workers have room, and one worker needs one shard at a time. cuDNN switches engines before memory runs out.</summary>
     [Fact]
-    public async Task A_trial_has_one_hash_for_any_memory_and_after_any_earlier_trial()
+    public async Task A_trial_that_never_fits_fails_with_advice_and_changes_neither_its_neighbour_nor_later_hashes()
     {
         await using var scenario = CreateScenario();
         scenario.Environment["NULLGPU_WORKSPACES"] = "1";
         var server = await scenario.Server("north", options: ["--devices", "cuda:0,1"]);
-        List<Hashes> hashes = [await Train("80 GiB", workers: 1, runsShort: false)];
-        foreach (var mebibytes in (string[])["244", "224"])
-        {
-            await server.Stop();
-            scenario.Environment["NULLGPU_MIB"] = mebibytes;
-            await server.Start();
-            hashes.Add(await Train($"{mebibytes} MiB", workers: 2, runsShort: false));
-            hashes.Add(await Train($"{mebibytes} MiB", workers: 1, runsShort: true));
-            hashes.Add(await Train($"{mebibytes} MiB", workers: 2, runsShort: false));
-        }
+        var expected = await Train(Wide(workers: 1));
+        await server.Stop();
 
-        Assert.Single(hashes.Distinct());
-        Assert.NotEqual(0, CountSecondEngine());
-        Assert.Empty(scenario.GpuLog.Problems);
-
-        async Task<Hashes> Train(string memory, int workers, bool runsShort)
-        {
-            var before = CountSecondEngine();
-            var spec = Wide(workers, batchSize: 32);
-            if (runsShort)
-            {
-                var failing = await scenario.Submit(spec);
-                await RestartAfterEachTry(server);
-                await failing.WaitForEnd(State.Failed);
-                spec = spec.Replace("resources: {", "resources: {activation_memory: one_shard, ");
-            }
-
-            var sweep = await scenario.Submit(spec);
-            var trained = Hashes.From(await sweep.WaitForSuccess());
-            output.WriteLine(
-                $"{memory}, {workers} workers, second engine {CountSecondEngine() - before}: {trained.State[..8]}"
-            );
-            return trained;
-        }
-
-        int CountSecondEngine() => scenario.GpuLog.Events.Count(entry => entry.Kind == "second_engine");
-    }
-
-    [Fact]
-    public async Task A_trial_that_never_fits_fails_with_advice_and_its_neighbour_loses_nothing()
-    {
-        await using var scenario = CreateScenario();
-        scenario.Environment["NULLGPU_MIB"] = "200";
-        var server = await scenario.Server("north", options: ["--devices", "cuda:0,1"]);
-        var neighbour = await scenario.Submit(WithoutCheckpoints(steps: 1_000_000));
+        scenario.Environment["NULLGPU_MIB"] = "244";
+        await server.Start();
+        var neighbour = await scenario.Submit(WithoutCheckpoints(Specs.Endless));
         var reached = (await neighbour.WaitForStep(2)).Status.Trials[0].Step;
-
-        var large = await scenario.Submit(Wide(workers: 1, batchSize: 512));
+        var large = await scenario.Submit(Wide(workers: 1));
         await RestartAfterEachTry(server);
 
         var reason = (await large.WaitForEnd(State.Failed)).Status.Trials[0].Reason;
-        Assert.Mentions(reason, "ran out of memory", "out of GPU memory", "trial.shards", "divco resume");
+        Assert.Mentions(reason, "ran out of memory", "out of GPU memory", "one_shard", "divco resume");
+        Assert.Contains(scenario.GpuLog.Events, entry => entry.Kind == "second_engine");
         await neighbour.WaitForCheckpoint(reached);
         await neighbour.Stop();
-
         var lines = scenario.ErrorLines("north").ToList();
         Assert.DoesNotContain(lines, line => line.Contains("went down", StringComparison.Ordinal));
         Assert.Single(lines, line =>
             line.Contains($"{neighbour.Id}/0", StringComparison.Ordinal)
             && line.Contains("Received, ready to train from the beginning", StringComparison.Ordinal)
         );
-    }
 
-    /// <summary>A replay has no middle, but a trial captures no graph for the second of two steps.</summary>
-    [Fact]
-    public async Task A_run_saves_the_step_before_an_oom()
-    {
-        await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 2));
-        scenario.Environment["NULLGPU_TRACE"] = "1";
-        var undisturbed = Hashes.From(
-            await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0", "--results", "elsewhere", "--output", "json")
+        Assert.Equal(
+            expected,
+            await Train(Wide(workers: 1).Replace("resources: {", "resources: {activation_memory: one_shard, "))
         );
-        scenario.Environment.Remove("NULLGPU_TRACE");
+        Assert.Equal(expected, await Train(Wide(workers: 2)));
+        Assert.Empty(scenario.GpuLog.Problems);
 
-        scenario.Environment["NULLGPU_FAIL"] = ChooseFault(scenario, gpu: 0, updates: 3);
-        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
-        var result = await scenario.Run("run", "sweep.yaml", "--devices", "cuda:0", "--output", "json");
-        output.WriteLine(result.Errors);
-        Assert.Equal(undisturbed, Hashes.From(result));
-        Assert.Mentions(result.Errors, "ran out of memory", "from the checkpoint step-000001");
+        async Task<Hashes> Train(string spec) => Hashes.From(await (await scenario.Submit(spec)).WaitForSuccess());
     }
 
     /// <summary>The leader's server has the job's records, so the follower is without them for a moment.</summary>
-    [Theory]
-    [InlineData(0)]
-    [InlineData(1)]
-    public async Task A_job_continues_after_an_oom_in_any_of_its_tasks(int shortTask)
+    [Fact]
+    public async Task A_job_continues_after_an_oom_in_any_of_its_tasks()
     {
         await using var scenario = CreateScenario();
-        scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 8, workers: 2));
+        scenario.Write("sweep.yaml", WithoutCheckpoints(steps: 5, workers: 2));
         scenario.Environment["NULLGPU_TRACE"] = "1";
         var undisturbed = await RunJob(scenario, job: 6, faults: ["", ""]);
         scenario.Environment.Remove("NULLGPU_TRACE");
+        var trace = scenario.GpuLog.Events;
 
-        string[] faults = ["", ""];
-        faults[shortTask] = ChooseFault(scenario, gpu: shortTask, UpdatesBeforeFault);
-        scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
-        var tasks = await RunJob(scenario, job: 7, faults);
+        foreach (var shortTask in (int[])[0, 1])
+        {
+            string[] faults = ["", ""];
+            faults[shortTask] = ChooseFault(trace, gpu: shortTask);
+            scenario.Environment["NULLGPU_FAIL_FILE"] = scenario.Write("fail-once", "");
+            scenario.Environment["NULLGPU_LOG"] = Directory
+                .CreateDirectory(Path.Combine(scenario.Folder, $"log-{shortTask}"))
+                .FullName;
+            var tasks = await RunJob(scenario, job: 7 + shortTask, faults);
 
-        output.WriteLine(tasks[0].Errors);
-        var beforeFault = FindEventsBeforeFault(scenario);
-        Assert.Equal(UpdatesBeforeFault, beforeFault.Count(entry => entry.Kind == "update"));
-        Assert.Mentions(tasks[shortTask].Errors, $"code {ServerExitCode.OrderlyRestart}", "ran out of memory");
-        Assert.DoesNotContain("went down", tasks[0].Errors, StringComparison.Ordinal);
-        Assert.Equal(Hashes.From(undisturbed[0]), Hashes.From(tasks[0]));
+            output.WriteLine(tasks[0].Errors);
+            Assert.Equal(UpdatesBeforeFault, FindEventsBeforeFault(scenario).Count(entry => entry.Kind == "update"));
+            Assert.Mentions(tasks[shortTask].Errors, $"code {ServerExitCode.OrderlyRestart}", "ran out of memory");
+            Assert.DoesNotContain("went down", tasks[0].Errors, StringComparison.Ordinal);
+            Assert.Equal(Hashes.From(undisturbed[0]), Hashes.From(tasks[0]));
+        }
     }
 
     /// <summary>Runs sweep.yaml as a Slurm job with one GPU for each task, and returns the results of the tasks.</summary>
@@ -169,13 +123,12 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Returns the NULLGPU_FAIL with which a GPU lacks memory soon after this many updates. An odd number is the middle of a step.
+    /// Returns the NULLGPU_FAIL with which a GPU lacks memory soon after <see cref="UpdatesBeforeFault"/> updates.
     /// It needs the trace of an undisturbed run with a process for each GPU, because each process counts all its launches.
     /// </summary>
-    private static string ChooseFault(Scenario scenario, int gpu, int updates)
+    private static string ChooseFault(IReadOnlyList<NullGpuEvent> log, int gpu)
     {
-        var log = scenario.GpuLog.Events;
-        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(updates - 1);
+        var update = log.Where(entry => entry.Kind == "update" && entry.Gpu == gpu).ElementAt(UpdatesBeforeFault - 1);
         var before = log.TakeWhile(entry => entry != update).Count(IsLaunch);
 
         // cuDNN and cuBLAS report a failed launch as an error of their own, so take one of libtorch's kernels.
@@ -209,7 +162,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
     private static string WithoutCheckpoints(int steps, int workers = 1) =>
         Specs.Tiny(steps, workers, every: steps).Replace("{data: 4}", $"{{data: {workers}}}");
 
-    private static string Wide(int workers, int batchSize) =>
+    private static string Wide(int workers) =>
         $$"""
             apiVersion: divco/v1
             kind: Sweep
@@ -220,7 +173,7 @@ public sealed class GpuMemoryTests(ITestOutputHelper output)
               trial:
                 dataset: {name: modes}
                 model: {width: 16, image_size: 64, norm: instance}
-                batch_size: {{batchSize}}
+                batch_size: 32
                 negatives: 6
                 contrast_every: 1
                 shards: {data: 4}

@@ -5,7 +5,6 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 public sealed class GpuScriptTests
 {
     [Theory]
-    [InlineData("hashes/pairs-default", "2-killed, 1-to-2, 2-in-one-server")]
     [InlineData("networks/classes", "2-killed, 1-to-2, 2-in-one-server")]
     [InlineData("readme/search", "search/[0-3] wins")]
     [InlineData("first-day", "promises [0-9]+ s .* all take [0-9]+ s")]

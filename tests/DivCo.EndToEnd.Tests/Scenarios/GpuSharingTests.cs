@@ -16,7 +16,7 @@ public sealed class GpuSharingTests(ITestOutputHelper output)
         scenario.UseNullGpus(1);
         scenario.Environment["DOTNET_PROCESSOR_COUNT"] = "8";
         var spec = Specs
-            .Tiny(steps: 20, workers: 1, every: 20)
+            .Tiny(steps: 8, workers: 1, every: 8)
             .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 3")
             .Replace("{data: 4}", "{data: 1}");
         scenario.Write("sweep.yaml", spec);

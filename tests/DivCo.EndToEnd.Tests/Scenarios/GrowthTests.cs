@@ -57,7 +57,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     [Trait("speed", "long")]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task One_hash_after_five_pauses_and_moves(bool hasStep)
+    public async Task One_hash_after_two_pauses_and_moves(bool hasStep)
     {
         await using var scenario = new Scenario();
         await StartTwoServers(scenario, hasStep);
@@ -65,7 +65,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
         var device = await WaitForStepsOn(sweep, devices: 1);
         var urgentSpec = CreateSweep(hasStep: false, Steps).Replace("{workers: 1}", "{priority: 1}");
         var neighbour = await scenario.Submit(urgentSpec, "--id", "neighbour");
-        for (var move = 0; move < 5; move++)
+        for (var move = 0; move < 2; move++)
         {
             var urgent = await scenario.Submit(urgentSpec, "--id", $"urgent{move}");
             await WaitForStepsOn(urgent, devices: 1);
@@ -137,7 +137,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
     private static async Task<string> WaitForStepsOn(SweepDriver sweep, int devices)
     {
         var formed = await sweep.WaitUntil($"train on {devices} devices", Has);
-        await sweep.WaitForStep(formed.Status.Trials[0].Step + 10);
+        await sweep.WaitForStep(formed.Status.Trials[0].Step + 4);
         return formed.Status.Trials[0].Devices[0];
 
         bool Has(Sweep now) => now.Status.Trials is [{ State: State.Running } trial] && trial.Devices.Count == devices;

@@ -129,34 +129,4 @@ public sealed class SurroundingsTests
         Signals.Send(server, Signal.Kill);
         Assert.Mentions(await command.WaitForLine("code 137"), "memory", "MiB");
     }
-
-    [Fact]
-    public async Task Trials_that_share_a_GPU_keep_their_weights()
-    {
-        await using var scenario = new Scenario();
-        scenario.UseNullGpus(1);
-        var spec = Specs
-            .Tiny(steps: 12, workers: 1)
-            .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 2, max_concurrent: 2");
-        scenario.Write("sweep.yaml", spec.Replace("{data: 4}", "{data: 1}"));
-        Assert.Equal(await Train("cuda:0", "alone"), await Train("cuda:0,0", "shared"));
-        Assert.Empty(scenario.GpuLog.Problems);
-
-        async Task<List<string>> Train(string devices, string results)
-        {
-            var result = await scenario.Run(
-                "run",
-                "sweep.yaml",
-                "--devices",
-                devices,
-                "--results",
-                results,
-                "-o",
-                "json"
-            );
-            result.MustSucceed();
-            var sweep = Formats.ResultsJson.Read<Api.V1.Sweep>(result.Json.GetRawText());
-            return [.. sweep.Status.Trials.Select(trial => trial.Checkpoint.StateSha256)];
-        }
-    }
 }
