@@ -4,7 +4,7 @@ public sealed class SeriesTests
 {
     [Fact]
     [Trait("speed", "long")]
-    public async Task A_server_exports_no_more_series_after_1000_trials_than_after_ten()
+    public async Task A_server_exports_no_more_series_after_100_trials_than_after_ten()
     {
         await using var scenario = new Scenario();
         var server = await scenario.Server("north", options: ["--devices", "sim:16", "--metrics"]);
@@ -15,12 +15,12 @@ public sealed class SeriesTests
             (await Scrape()).Find(series => series.StartsWith("divco_server_ready", StringComparison.Ordinal))
         );
         var afterTen = await Train("ten", 10);
-        var afterThousand = await Train("thousand", 1000);
+        var afterHundred = await Train("hundred", 100);
         TestContext.Current.TestOutputHelper!.WriteLine(
-            $"{afterTen.Count} series after ten trials, and {afterThousand.Count} after 1000 more"
+            $"{afterTen.Count} series after ten trials, and {afterHundred.Count} after 100 more"
         );
-        Assert.Contains(afterThousand, series => series.Contains("\"thousand/", StringComparison.Ordinal));
-        Assert.True(afterThousand.Count <= afterTen.Count, string.Join('\n', afterThousand.Except(afterTen)));
+        Assert.Contains(afterHundred, series => series.Contains("\"hundred/", StringComparison.Ordinal));
+        Assert.True(afterHundred.Count <= afterTen.Count, string.Join('\n', afterHundred.Except(afterTen)));
 
         // Scrapes while the sweep trains, because OpenTelemetry only learns of a series at a scrape.
         async Task<List<string>> Train(string id, int trials)

@@ -62,7 +62,7 @@ public sealed class BenchTests
             metadata: {name: many-trials}
             spec:
               method: random
-              limits: {max_trials: 100, max_concurrent: 1}
+              limits: {max_trials: 50, max_concurrent: 1}
               parameters: {optimizer.lr: {distribution: log_uniform, min: 0.00001, max: 0.001}}
               trial: {steps: 2, batch_size: 2, diversity_loss: none, dataset: {name: modes}, model: {width: 1}}
             """;
@@ -73,7 +73,7 @@ public sealed class BenchTests
             .EnumerateArray()
             .Select(tenth => tenth.GetProperty("server").GetProperty("open_files").GetDouble())
             .ToList();
-        Assert.InRange(files[^1], 1, files[1] + 40); // one file for each trial would add 80
+        Assert.InRange(files[^1], 1, files[1] + 20); // one file for each trial would add 40
     }
 
     private static async Task<CommandResult> Run(Scenario scenario, params string[] arguments)

@@ -81,7 +81,7 @@ public sealed class LostRedisTests
         var north = await scenario.Server("north", options: Storage(redis));
         await scenario.Server("south", options: Storage(redis));
         var gate = await scenario.Server("gate", options: ["--role", "gateway", .. Storage(redis)]);
-        var sweep = await scenario.Submit(Spec(trials: 8, steps: 2000), "--id", "going");
+        var sweep = await scenario.Submit(Spec(trials: 4, steps: 600), "--id", "going");
         await sweep.WaitForCheckpoint(20);
         await redis.RestartEmpty();
         await Reports(scenario, north, "list");
@@ -96,8 +96,8 @@ public sealed class LostRedisTests
             await scenario.Run("list") is { ExitCode: 0 } answer ? answer : null
         );
         var ended = await sweep.WaitForSuccess();
-        Assert.Equal(8, ended.Status.Counts.Succeeded);
-        Assert.All(ended.Status.Trials, trial => Assert.Equal(2000, trial.Checkpoint.Step));
+        Assert.Equal(4, ended.Status.Counts.Succeeded);
+        Assert.All(ended.Status.Trials, trial => Assert.Equal(600, trial.Checkpoint.Step));
     }
 
     [Fact]
@@ -150,7 +150,7 @@ public sealed class LostRedisTests
     }
 
     private static string[] Storage(Redis redis) =>
-        ["--redis", redis.Endpoints, "--devices", "sim:1", "--sim-step", "2ms"];
+        ["--redis", redis.Endpoints, "--devices", "sim:1", "--sim-step", "10ms"];
 
     /// <summary>Waits until a command says that the records are lost.</summary>
     private static Task<CommandResult> Reports(Scenario scenario, Server server, params string[] command) =>

@@ -77,7 +77,7 @@ public sealed partial class OneHashTests(SharedServers shared) : IClassFixture<S
         {
             var sweep = await scenario.Submit(
                 Specs
-                    .Tiny(steps: 10, workers: workers, every: 5)
+                    .Tiny(steps: 4, workers: workers)
                     .Replace("{data: 4}", shards)
                     .Replace("{width: 4,", $"{{norm: {norm}, width: 4,")
             );

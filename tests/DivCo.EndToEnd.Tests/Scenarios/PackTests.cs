@@ -26,6 +26,7 @@ public sealed class PackTests
     public async Task A_second_process_continues_the_pack_of_one_that_is_killed()
     {
         await using var scenario = Create();
+        scenario.Environment["DOTNET_PROCESSOR_COUNT"] = "2"; // many cores would read all images at once
         using var late = new FileLease(ImageOf(scenario, 300));
         var first = scenario.Divco("validate", "sweep.yaml");
         await Deadline.Until("the first process to reach an image", () => late.IsWanted);
@@ -95,7 +96,6 @@ public sealed class PackTests
     {
         var scenario = new Scenario();
         scenario.Environment["DIVCO_CACHE"] = Path.Combine(scenario.Folder, "cache");
-        scenario.Environment["DOTNET_PROCESSOR_COUNT"] = "2"; // many cores would read all images at once
         for (var i = 0; i < Images; i++)
         {
             GreyPng.Write(ImageOf(scenario, i), (byte)i);

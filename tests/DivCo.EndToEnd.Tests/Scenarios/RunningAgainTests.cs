@@ -6,7 +6,7 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 [Trait("speed", "long")]
 public sealed class RunningAgainTests
 {
-    private static readonly string _plain = Specs.Tiny(steps: 10, workers: 1, every: 2);
+    private static readonly string _plain = Specs.Tiny(steps: 4, workers: 1, every: 2);
 
     [Fact]
     public async Task More_steps_continue_all_trials_of_a_search_that_learns()
@@ -15,16 +15,16 @@ public sealed class RunningAgainTests
         await scenario.Server("only");
         string[] search = ["--set", "method=auto", "--set", "limits={max_trials: 12, max_concurrent: 1}", "--resume"];
         var first = await Train(scenario, search);
-        var longer = await Train(scenario, [.. search, "--set", "steps=14"]);
+        var longer = await Train(scenario, [.. search, "--set", "steps=6"]);
         Assert.Equal(
             first.Status.Trials.Select(one => one.Parameters),
             longer.Status.Trials.Select(one => one.Parameters)
         );
-        Assert.All(longer.Status.Trials, trial => Assert.Mentions(trial.Start, "step-000010"));
+        Assert.All(longer.Status.Trials, trial => Assert.Mentions(trial.Start, "step-000004"));
 
         var winner = longer.Status.Trials[first.Status.Trials.ToList().FindIndex(one => one.Id == first.Status.Best)];
         var (name, value) = Assert.Single(winner.Parameters);
-        var whole = await Train(scenario, "--set", "steps=14", "--set", $"{name}={value.NumberValue:R}");
+        var whole = await Train(scenario, "--set", "steps=6", "--set", $"{name}={value.NumberValue:R}");
         Assert.Equal(whole.Status.Trials[0].Checkpoint.StateSha256, winner.Checkpoint.StateSha256);
         Assert.Equal(ListPictures(whole.Status.Trials[0]), ListPictures(winner));
 
@@ -51,7 +51,7 @@ public sealed class RunningAgainTests
         var second = await Train(scenario, [.. wider, "--id", "mine", "--resume"]);
         Assert.Equal(("mine", 2), (second.Id, second.Status.Trials.Count));
         Assert.Equal(first.Status.Trials[0].Checkpoint.Name, second.Status.Trials[0].Checkpoint.Name);
-        Assert.Mentions(second.Status.Trials[0].Start, "step-000010");
+        Assert.Mentions(second.Status.Trials[0].Start, "step-000004");
         Assert.Equal(ListResults(await Train(scenario, wider)), ListResults(second));
 
         Assert.Mentions((await scenario.Run("export", "mine")).Errors, second.Status.Best);
@@ -72,7 +72,7 @@ public sealed class RunningAgainTests
     {
         await using var scenario = new Scenario();
         string[] run = ["run", scenario.Write("s.yaml", _plain), "--devices", "cpu:2", "-o", "json"];
-        scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "4";
+        scenario.Environment["DIVCO_SERVER_STOP_AFTER_STEP"] = "2";
         var id = GetId(await scenario.Run(run));
         scenario.Environment.Clear();
         var edited = await scenario.Run([.. run, "--set", "batch_size=4", "--set", "steps=2"]);

@@ -13,27 +13,16 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// </summary>
 public sealed class SimulatedSweepTests
 {
+    /// <summary>With Redis, the test kills the server less often, because the name of a killed server stays reserved for half a minute.</summary>
     [Fact]
     [Trait("speed", "long")]
-    public async Task A_sweep_decides_the_same_on_1_and_on_16_devices_and_through_a_kill()
-    {
-        var spec = Spec(trials: 20, atOnce: 4);
-        Assert.Equal(await Run("sim:1", spec, kills: 0), await Run("sim:16", spec, kills: 1));
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task A_larger_sweep_decides_the_same_on_1_4_and_16_devices_and_through_kills()
+    public async Task A_sweep_decides_the_same_on_1_4_and_16_devices_and_through_kills_with_and_without_Redis()
     {
         var spec = Spec(trials: 100, atOnce: 8);
-        Assert.Single(
-            new HashSet<string>
-            {
-                await Run("sim:1", spec, kills: 1),
-                await Run("sim:4", spec, kills: 2),
-                await Run("sim:16", spec, kills: 3),
-            }
-        );
+        var undisturbed = await Run("sim:1", spec, kills: 0);
+
+        Assert.Equal(undisturbed, await Run("sim:16", spec, kills: 5));
+        Assert.Equal(undisturbed, await Run("sim:4", spec, kills: 2, inRedis: true));
     }
 
     [Fact]
@@ -54,24 +43,13 @@ public sealed class SimulatedSweepTests
         Assert.NotEmpty(parts[^1].Status.Best);
     }
 
-    /// <summary>With Redis, the test kills the server less often, because the name of a killed server stays reserved for half a minute.</summary>
-    [Theory]
-    [Trait("speed", "long")]
-    [InlineData(false, 12)]
-    [InlineData(true, 3)]
-    public async Task Kills_lose_double_and_change_no_decision(bool inRedis, int kills)
-    {
-        var spec = Spec(trials: 200, atOnce: 8);
-        Assert.Equal(await Run("sim:8", spec, kills: 0), await Run("sim:8", spec, kills, inRedis));
-    }
-
     [Fact]
     [Trait("speed", "long")]
     public async Task A_sweep_decides_and_trains_the_same_on_1_and_2_real_devices_and_through_a_kill()
     {
         var spec = Specs
-            .Tiny(workers: 1)
-            .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 8, max_concurrent: 2", StringComparison.Ordinal)
+            .Tiny(steps: 6, workers: 1)
+            .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 4, max_concurrent: 2", StringComparison.Ordinal)
             .Replace("method: random", "method: tpe\n  order: logical", StringComparison.Ordinal);
         Assert.Equal(await Run("cpu:1", spec, kills: 0), await Run("cpu:2", spec, kills: 1));
     }

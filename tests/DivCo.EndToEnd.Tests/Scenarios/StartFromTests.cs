@@ -40,9 +40,13 @@ public sealed class StartFromTests
         refused.MustEndWith(2);
         Assert.Mentions(refused.Errors, "parent", "images");
         scenario.Write("sweep.yaml", Photos("steps: 4, start_from: parent"));
-        Assert.Mentions((await scenario.Run("validate", "sweep.yaml")).Errors, "trial.steps", "8");
+        Assert.Mentions(
+            (await scenario.Run("validate", "sweep.yaml", "--results", "results")).Errors,
+            "trial.steps",
+            "8"
+        );
         scenario.Write("sweep.yaml", Photos("steps: 12, start_from: parent, optimizer: {lr: 0.001}"));
-        var validated = await scenario.Run("validate", "sweep.yaml");
+        var validated = await scenario.Run("validate", "sweep.yaml", "--results", "results");
         Assert.Mentions(validated.Output, "parent/0", "step 4", "discs, rings", "moons");
         var alone = await scenario.Run([.. run, "--id", "alone"]);
         Assert.Mentions(alone.Errors, "parent/0", "step 4", "discs, rings", "moons");
@@ -113,7 +117,9 @@ public sealed class StartFromTests
         (await scenario.Run("delete", "parent", "--yes")).MustSucceed();
         await server.Kill();
         await scenario.Server("second", devices: 2);
-        Assert.Equal(Hashes.From(whole), Hashes.From(await child.WaitForSuccess()));
+        var continued = await child.WaitForSuccess();
+        Assert.Equal(Hashes.From(whole), Hashes.From(continued));
+        Assert.DoesNotContain("tensors", continued.Status.Trials[0].Warning, StringComparison.Ordinal);
 
         (await scenario.Run("delete", "child", "--yes")).MustSucceed();
         Assert.False(Directory.Exists(Path.Combine(scenario.Results, "child")));

@@ -9,9 +9,9 @@ namespace DivCo.EndToEnd.Tests.Scenarios;
 /// </summary>
 public sealed class StorageTests
 {
-    private const int Steps = 200;
-
-    private static readonly BaselineRun _undisturbed = new(Specs.Tiny(steps: Steps, every: 20));
+    private const int Steps = 60;
+    private const int Every = 10;
+    private static readonly string _spec = Specs.Tiny(Steps, every: Every);
 
     public enum Trouble
     {
@@ -31,8 +31,8 @@ public sealed class StorageTests
         using var disk = SmallDisk.Mount(trouble == Trouble.DataFull ? scenario.Data : scenario.Results);
         await scenario.Server("north");
         await scenario.Server("south");
-        var sweep = await scenario.Submit(_undisturbed.Spec, "--id", "paused");
-        await sweep.WaitForCheckpoint(20);
+        var sweep = await scenario.Submit(_spec, "--id", "paused");
+        await sweep.WaitForCheckpoint(Every);
         if (trouble == Trouble.ResultsReadOnly)
         {
             disk.MakeReadOnly();
@@ -59,12 +59,12 @@ public sealed class StorageTests
         }
 
         var trial = (await sweep.WaitForSuccess()).Status.Trials.Single();
-        Assert.Equal(await _undisturbed.Hashes(), Hashes.From((await sweep.TryGet())!));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From((await sweep.TryGet())!));
         Assert.Equal(paused.Epoch, trial.Epoch);
         Assert.Equal(Enumerable.Range(1, Steps / 2).Select(i => 2 * i), Lines(scenario, ofCheckpoints: false));
-        Assert.Equal(Enumerable.Range(1, Steps / 20).Select(i => 20 * i), Lines(scenario, ofCheckpoints: true));
+        Assert.Equal(Enumerable.Range(1, Steps / Every).Select(i => Every * i), Lines(scenario, ofCheckpoints: true));
         Assert.Equal(
-            Steps / 20,
+            Steps / Every,
             Directory.GetFiles(Path.Combine(scenario.Results, "paused", "trials", "0", "samples"), "step-*.png").Length
         );
         Assert.All(await sweep.ListCheckpoints(), checkpoint => CheckpointFiles.MustVerify(checkpoint.Path));
@@ -84,15 +84,15 @@ public sealed class StorageTests
         await using var scenario = new Scenario();
         using var disk = SmallDisk.Mount(scenario.Results);
         await scenario.Server("north", devices: 2);
-        var sweep = await scenario.Submit(_undisturbed.Spec, "--id", "paused");
-        await sweep.WaitForCheckpoint(20);
+        var sweep = await scenario.Submit(_spec, "--id", "paused");
+        await sweep.WaitForCheckpoint(Every);
         disk.Fill();
         await IsPaused(sweep);
         var stopped = (await sweep.Stop()).Status.Trials.Single();
         Assert.Mentions(stopped.Reason, "on request", "cannot write");
         disk.Empty();
         await sweep.Resume();
-        Assert.Equal(await _undisturbed.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
+        Assert.Equal(await BaselineRun.Short.Hashes(), Hashes.From(await sweep.WaitForSuccess()));
         Assert.Equal(Enumerable.Range(1, Steps / 2).Select(i => 2 * i), Lines(scenario, ofCheckpoints: false));
     }
 

@@ -26,6 +26,7 @@ public sealed class SweepFolderTests
         await using var scenario = new Scenario();
         scenario.Environment["SLURM_JOB_ID"] = "1";
         var first = Hashes.From(await scenario.Run([.. Run(scenario, Spec(steps: 8)), "--id", "tiny"]));
+        scenario.Environment.Remove("SLURM_JOB_ID");
         await Shell(scenario, "rm -r results/tiny");
         (await scenario.Run("delete", "tiny", "--yes")).MustEndWith(3);
 
@@ -120,8 +121,8 @@ public sealed class SweepFolderTests
     public async Task A_run_whose_folder_is_renamed_ends_and_continues_under_the_new_name()
     {
         await using var scenario = new Scenario();
-        var run = Run(scenario, Spec(steps: 200));
-        var whole = Hashes.From(await scenario.Run([.. run, "--results", "elsewhere"]));
+        var run = Run(scenario, Spec(steps: 60, every: 10));
+        var whole = await BaselineRun.Short.Hashes();
         var renamed = scenario.Divco([.. run, "--id", "old"]);
         await WaitForStep(scenario, "old", 4);
         await Shell(scenario, "mv results/old results/new");
@@ -139,8 +140,8 @@ public sealed class SweepFolderTests
     {
         await using var scenario = new Scenario();
         await scenario.Server("lab");
-        var whole = Hashes.From(await (await scenario.Submit(Spec(steps: 200))).WaitForSuccess());
-        var sweep = await scenario.Submit(Spec(steps: 200), "--id", "s");
+        var whole = await BaselineRun.Short.Hashes();
+        var sweep = await scenario.Submit(Spec(steps: 60, every: 10), "--id", "s");
         await sweep.WaitForCheckpoint(4);
         await Shell(scenario, "mv results unmounted && mkdir results");
         await sweep.WaitUntil("wait for its folder", now =>
@@ -161,6 +162,7 @@ public sealed class SweepFolderTests
         scenario.Environment["SLURM_JOB_ID"] = "1";
         var job = scenario.Divco([.. Run(scenario, Spec(Endless)), "--id", "tiny"]);
         await WaitForStep(scenario, "tiny", 4);
+        scenario.Environment.Remove("SLURM_JOB_ID");
 
         // The job's server only answers on its own node.
         await Shell(scenario, "rm results/.divco/run/*/*.json");

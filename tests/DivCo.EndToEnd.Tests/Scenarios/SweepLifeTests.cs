@@ -13,12 +13,13 @@ public sealed class SweepLifeTests
         await using var scenario = new Scenario();
         var server = await scenario.Server("only", devices: 2);
         var spec = Specs
-            .Tiny(steps: 60, workers: 1, every: 10)
+            .Tiny(steps: 12, workers: 1, every: 2)
+            .Replace("{data: 4}", "{data: 1}", StringComparison.Ordinal)
             .Replace("max_trials: 1, max_concurrent: 1", "max_trials: 9, max_concurrent: 2", StringComparison.Ordinal);
         var sweep = await scenario.Submit(
             spec.Replace(
                 "  trial:",
-                "  early_terminate: {type: asha, min_steps: 10, eta: 3}\n  trial:",
+                "  early_terminate: {type: asha, min_steps: 2, eta: 3}\n  trial:",
                 StringComparison.Ordinal
             ),
             "--id",
@@ -32,7 +33,7 @@ public sealed class SweepLifeTests
         Assert.Contains(halted, trial =>
             trial.State == State.Stopped && trial.Reason.StartsWith("rank ", StringComparison.Ordinal)
         );
-        Assert.InRange(halted.Sum(trial => trial.Step), 9 * 10, (9 * 60) - 100);
+        Assert.InRange(halted.Sum(trial => trial.Step), 9 * 2, (9 * 12) - 20);
 
         // A user resumes two of the paused trials and adds a new one.
         foreach (var trial in halted.Where(trial => trial.State == State.Stopped).Take(2))
@@ -44,7 +45,7 @@ public sealed class SweepLifeTests
         var after = await sweep.WaitUntil("have ten trials and end", now =>
             now.Status.Trials.Count == 10 && now.Status.State == State.Succeeded
         );
-        var whole = await scenario.Submit(spec, "--id", "whole");
+        var whole = await scenario.Submit(spec, "--id", "whole", "--set", "checkpoint.every=12");
         var undisturbed = (await whole.WaitForSuccess())
             .Status.Trials.Take(9)
             .ToDictionary(trial => trial.Id.Split('/')[1], trial => trial.Checkpoint.WeightsSha256);
@@ -54,39 +55,5 @@ public sealed class SweepLifeTests
             Assert.Equal(undisturbed[trial.Id.Split('/')[1]], trial.Checkpoint.WeightsSha256)
         );
         Assert.Mentions((await scenario.Run("why", "asha/0")).Output, "random");
-    }
-
-    /// <summary>
-    /// The second sweep starts from step 20 of the first one, and its server is killed
-    /// during the training. In the end, its weights must equal those of 40 uninterrupted steps.
-    /// </summary>
-    [Fact]
-    [Trait("speed", "long")]
-    public async Task A_trial_that_continues_from_another_has_the_weights_of_an_uninterrupted_one()
-    {
-        await using var scenario = new Scenario();
-        var server = await scenario.Server("only", devices: 1);
-        var sweep = await scenario.Submit(Specs.Tiny(steps: 20, workers: 1, every: 10), "--id", "short");
-        await sweep.WaitForSuccess();
-        var continued = await scenario.Submit(
-            $"{Specs.Tiny(steps: 40, workers: 1, every: 10)}\n    start_from: short",
-            "--id",
-            "longer"
-        );
-        await continued.WaitForCheckpoint(30);
-        await server.Kill();
-        await scenario.Server("next", devices: 1);
-        var longer = (await continued.WaitForSuccess()).Status.Trials[0];
-        Assert.Equal(40, longer.Step);
-        var whole = (
-            await (
-                await scenario.Submit(Specs.Tiny(steps: 40, workers: 1, every: 10), "--id", "whole")
-            ).WaitForSuccess()
-        )
-            .Status
-            .Trials[0];
-        Assert.Equal(whole.Checkpoint.WeightsSha256, longer.Checkpoint.WeightsSha256);
-        Assert.Equal(whole.Checkpoint.StateSha256, longer.Checkpoint.StateSha256);
-        Assert.DoesNotContain("tensors", longer.Warning, StringComparison.Ordinal);
     }
 }

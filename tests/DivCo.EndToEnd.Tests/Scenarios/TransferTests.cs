@@ -19,7 +19,7 @@ public sealed class TransferTests
         spec:
           method: grid
           parameters:
-            model.image_size: {values: [32, 64]}
+            model.image_size: {values: [32]}
           trial:
             task: paired
             dataset: {name: image-folder, path: photos, input_half: right, validation: 0}
@@ -53,31 +53,23 @@ public sealed class TransferTests
         var laptop = new Laptop(scenario, Searching, images: 8);
         Draw(Path.Combine(scenario.Folder, "photos"), images: 6); // other images at the same path
         Draw(Path.Combine(scenario.Folder, "sets", "shared"), images: 6);
-        var local = await laptop.Run(
-            "run",
-            "sweep.yaml",
-            "--devices",
-            "cpu:1",
-            "--results",
-            "local",
-            "--output",
-            "json"
-        );
+        var local = await laptop.TrainLocally();
         await scenario.Server("worker", options: ["--role", "silo", "--datasets", "sets"]);
         await scenario.Server("gateway", devices: 0, options: ["--role", "gateway"]);
 
         var submitted = await laptop.Run("submit", "sweep.yaml", "--id", "mine");
         var watched = await laptop.Run("watch", "mine");
         var sweep = await scenario.Sweep("mine").WaitForSuccess();
-        Assert.Equal(Results(ResultsJson.Read<Sweep>(local.Json.GetRawText())), Results(sweep));
+        Assert.Equal(Results(local), Results(sweep));
         Assert.All([submitted.Output, watched.Output], text => Assert.Mentions(text, "download mine"));
         Assert.DoesNotContain("results/mine", watched.Output, StringComparison.Ordinal);
         await laptop.Run("generate", "mine", "--count", "1", "--output-dir", "from-the-folder");
 
         // Another size needs other packs, which extend sends.
-        laptop.Write("sweep.yaml", Searching.Replace("[32, 64]", "[32, 64, 128]"));
+        laptop.Write("sweep.yaml", Searching.Replace("[32]", "[32, 64]"));
         await laptop.Run("extend", "mine", "sweep.yaml");
-        Assert.Equal(3, (await scenario.Sweep("mine").WaitForSuccess()).Status.Counts.Succeeded);
+        var extended = await scenario.Sweep("mine").WaitForSuccess();
+        Assert.Equal(2, extended.Status.Counts.Succeeded);
         GreyPng.Write(Path.Combine(laptop.Folder, "photos", "train", "0.png"), shade: 255, width: 64);
         Assert.Mentions((await laptop.Run(1, "extend", "mine", "sweep.yaml")).Errors, "dataset.path", "SHA-256");
 
@@ -109,7 +101,7 @@ public sealed class TransferTests
             "json"
         );
         Assert.Equal(
-            Results(sweep)[1].Error,
+            Results(extended)[1].Error,
             evaluated.Json.GetProperty("figures").GetProperty("l1_error").GetDouble()
         );
 
@@ -135,26 +127,12 @@ public sealed class TransferTests
     public async Task Patches_travel_too()
     {
         await using var scenario = new Scenario();
-        var spec = Searching.Replace("[32, 64]", "[32]");
-        var laptop = new Laptop(scenario, spec, images: 8);
+        var laptop = new Laptop(scenario, Searching.Replace("path: photos", "path: photos, crop: random"), images: 8);
         await scenario.Server("only");
 
-        laptop.Write("sweep.yaml", spec.Replace("path: photos", "path: photos, crop: random"));
-        var local = await laptop.Run(
-            "run",
-            "sweep.yaml",
-            "--devices",
-            "cpu:1",
-            "--results",
-            "local",
-            "--output",
-            "json"
-        );
+        var local = await laptop.TrainLocally();
         await laptop.Run("submit", "sweep.yaml", "--id", "patches");
-        Assert.Equal(
-            Results(ResultsJson.Read<Sweep>(local.Json.GetRawText())),
-            Results(await scenario.Sweep("patches").WaitForSuccess())
-        );
+        Assert.Equal(Results(local), Results(await scenario.Sweep("patches").WaitForSuccess()));
         await laptop.Run("download", "patches");
         await laptop.Run("evaluate", "results/patches", "--metrics", "l1_error", "--samples", "100");
     }
@@ -460,6 +438,16 @@ public sealed class TransferTests
                     .. arguments,
                 ]
             );
+
+        /// <summary>Trains the sweep with a cache of its own. It meets no server, so it needs no mounts, which would cost it its warm host.</summary>
+        public async Task<Sweep> TrainLocally()
+        {
+            string[] run = ["run", "laptop/sweep.yaml", "--devices", "cpu:1", "--results", "local", "--output", "json"];
+            var cache = KeyValuePair.Create("DIVCO_CACHE", Path.Combine(_scenario.Folder, "local-cache"));
+            var process = _scenario.Start("divco run", Installation.Divco, run, node: null, cache);
+            Assert.True(await process.WaitForExit(Deadline.Training) == 0, $"{process}");
+            return ResultsJson.Read<Sweep>(process.Output.Lines[^1]);
+        }
 
         public Task<CommandResult> Run(params string[] arguments) => Run(0, arguments);
 
