@@ -5,11 +5,13 @@ The shards have the real worker, process group and link. Only ShardGroup.cs and 
 
 import contextlib
 import dataclasses
+import gc
 import mmap
 import multiprocessing
 import multiprocessing.connection
 import os
 import pickle
+import signal
 import tempfile
 import traceback
 
@@ -143,6 +145,8 @@ def _fork(count, work):
     pipes = []
 
     def run(rank, pipe):
+        os.setpgid(0, 0)
+        gc.freeze()  # as in a real child; the collector would touch all inherited objects, and so copy their memory
         for inherited in pipes:
             inherited.close()
         try:
@@ -159,8 +163,18 @@ def _fork(count, work):
             with far:
                 process.start()
             stack.callback(process.join)
-            stack.callback(process.kill)
+            stack.callback(_kill, process)
         yield pipes
+
+
+def _kill(process):
+    """Kills a fork with its DataLoader workers, as the fork server does. A new fork may have no group yet.
+
+    A worker that is still starting would take its next parent for the loader's process, and so wait for ever.
+    """
+    process.kill()
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
 
 
 def _send(pipe, kind, value):
