@@ -83,6 +83,42 @@ def draw_with_files(seed):
     return program, [_add_loss(Event(step, "kill"), choices) for step in steps]
 
 
+def list_features(seed):
+    """Returns the choices that the program of a seed puts to the test.
+
+    Lost state only shows in a new process, so the choices of a program don't count unless its history starts one.
+    """
+    program, history = draw(seed)
+    layout = (program.shards, program.has_ddp)
+    features = {(layout, event.kind) for event in history}
+    features |= {(name, event.kind == "validate") for name in program.steering for event in history}
+    if all(event.kind == "validate" for event in history):
+        return features
+
+    features.add((program.shards > 1, program.workers))
+    for name, value in vars(program).items():
+        if name == "variables":
+            features |= {("variable", *choice) for variable in value for choice in variable._asdict().items()}
+        elif name == "files":
+            features |= {("file", choice) for use in value for choice in (use.action, use.place)}
+        elif isinstance(value, tuple):
+            features |= {(name, one) for one in value}
+        else:
+            features.add((name, value))
+    return features
+
+
+def complete(seeds, candidates):
+    """Returns the seeds, and a few of the candidates that together have all features that the seeds lack."""
+    features = {seed: list_features(seed) for seed in candidates}
+    missing = set().union(*features.values()).difference(*map(list_features, seeds))
+    chosen = list(seeds)
+    while missing:
+        chosen.append(max(features, key=lambda seed: len(features[seed] & missing)))
+        missing -= features[chosen[-1]]
+    return sorted(chosen)
+
+
 def _add_loss(event, choices):
     return event._replace(lost=choices.randrange(16)) if event.kind == "kill" else event
 

@@ -1,6 +1,7 @@
 """Random scripts end with the weights and the metrics of plain PyTorch, or of DDP, whatever interrupts their trials.
 
-Each speed has a fixed sample. DIVCO_TEST_PROGRAMS sets the number of programs of all speeds together.
+Each speed has a fixed sample. The long one only has enough programs to add each feature that the others lack.
+DIVCO_TEST_PROGRAMS replaces that choice with the first seeds, and sets their number for all speeds together.
 DIVCO_TEST_FILE_PROGRAMS sets that of the cheap ones, which only have files and kills.
 """
 
@@ -11,7 +12,9 @@ import pytest
 from histories import Event
 from programs import Program, Variable
 
-PROGRAMS = int(os.environ.get("DIVCO_TEST_PROGRAMS", "170"))
+FIRST_SLOW = 1
+FIRST_LONG = 14
+CANDIDATES = range(FIRST_LONG, 400)
 FILE_PROGRAMS = int(os.environ.get("DIVCO_TEST_FILE_PROGRAMS", "3"))
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -22,12 +25,18 @@ def warmed_up(preserved_process, no_generators_of_libraries):
     histories.warm_up()
 
 
+def list_seeds():
+    if count := os.environ.get("DIVCO_TEST_PROGRAMS"):
+        return range(int(count))
+    return histories.complete(range(FIRST_LONG), CANDIDATES)
+
+
 def mark(seed):
-    firsts = [(1, pytest.mark.slow), (16, pytest.mark.long)]
+    firsts = [(FIRST_SLOW, pytest.mark.slow), (FIRST_LONG, pytest.mark.long)]
     return pytest.param(seed, marks=[speed for first, speed in firsts if seed >= first])
 
 
-@pytest.mark.parametrize("seed", [mark(seed) for seed in range(PROGRAMS)])
+@pytest.mark.parametrize("seed", [mark(seed) for seed in list_seeds()])
 def test_a_random_program_equals_its_plain_script(seed, request):
     program, history = histories.draw(seed)
     failure = histories.find_failure(program, history)
