@@ -110,6 +110,14 @@ def no_real_gpu():
             torch.cuda.is_available()
 
 
+@pytest.fixture(scope="module", autouse=True)
+def known_versions():
+    """Finds the versions of the imported libraries ahead, as the fork server does. Each trial would repeat that."""
+    from divco._child.training import distributions
+
+    distributions.prepare_forks()
+
+
 @pytest.fixture(autouse=True)
 def no_program_in_quick_tests(request, preserved_process, monkeypatch):
     """Otherwise, a quick test could pass only because an earlier build is lying around."""

@@ -15,8 +15,9 @@ from shard_steps import Single
 
 
 @pytest.fixture
-def list_with(tmp_path_factory):
+def list_with(tmp_path_factory, monkeypatch):
     """Returns a function that lists the libraries of a new environment, after it has imported one module."""
+    monkeypatch.setattr(distributions, "_inherited", None)  # the environments have modules of the same names
 
     def list_libraries(files, module):
         root = tmp_path_factory.mktemp("site-packages")
@@ -63,9 +64,8 @@ def test_only_the_imported_parts_of_a_namespace_package_count(list_with):
     assert list_with(files, "lab_space.used") == {"lab_space": "1.0", "lab_space_used": "2.0"}
 
 
-def test_a_fork_only_looks_at_its_own_imports(list_with, monkeypatch):
+def test_a_fork_only_looks_at_its_own_imports(list_with):
     expected = distributions.find_versions()
-    monkeypatch.setattr(distributions, "_inherited", None)
     distributions.prepare_forks()
     with (
         mock.patch.object(distributions, "_read_file", wraps=distributions._read_file) as read_file,
