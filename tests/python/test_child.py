@@ -50,15 +50,32 @@ def assert_refused(kind, *words):
     assert_mentions(raised.value, *words)
 
 
-@pytest.mark.parametrize("case", ordinary_steps.CASES)
+WITH_SHARDS = [
+    # weights that layers compute or share
+    *("SpectralNorm", "OldSpectralNorm", "OldWeightNorm", "Pruned", "Tied", "ForwardHook"),
+    # buffers, types and averages
+    *("CumulativeBatchNorm", "Queue", "ViewOfBuffer", "LargeCounter", "ComplexBuffer", "ComplexWeight", "ManyTypes"),
+    *("TeacherData", "TeacherAveragedModel"),
+    # gradients that are sparse, missing, added up or computed in another way
+    *("SparseEmbedding", "FrozenForAPart", "LateStart", "SomeShards", "TwoBackwards", "CheckpointWithNorm"),
+    *("CompiledNetwork", "DataParallel", "FuncGrad", "FunctionalCall"),
+    # state in Python
+    *("EncoderLayerWithDropout", "GlobalGenerator", "Logs", "PureCaches"),
+]
+"""The ordinary cases with something that shards exchange or keep apart. The others vary what one shard computes."""
+
+
 class TestOrdinaryCode:
     @pytest.mark.variants("slow")
+    @pytest.mark.parametrize("case", ordinary_steps.CASES)
     def test_it_trains_as_a_plain_loop_also_across_a_checkpoint(self, case):
         warnings = assert_as_in_pytorch(case).probed["warnings"]
         assert len(warnings) == (case is ordinary_steps.ManyTypes)  # it trains weights of 16 bits
 
     @pytest.mark.long
-    def test_two_shards_continue_exactly(self, case):
+    @pytest.mark.parametrize("name", WITH_SHARDS)
+    def test_two_shards_continue_exactly(self, name):
+        [case] = [case for case in ordinary_steps.CASES if case.__name__ == name]
         assert_shards_continue(case)
 
 
