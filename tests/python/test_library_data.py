@@ -93,6 +93,11 @@ def add_to_cell(table, step):
     table.iloc[step % 2, 0] += 1
 
 
+def add_after_reading_a_column(table, step):
+    assert table["sum"].sum() >= 0
+    table.at["loss", "sum"] += step
+
+
 def add_item(series, step):
     series[f"step {step}"] = len(series)
 
@@ -110,6 +115,7 @@ TABLES = {
     add_row: lambda pandas: pandas.DataFrame(columns=["loss", "name"]),
     add_column: lambda pandas: pandas.DataFrame({"first": [1.0, numpy.nan]}),
     add_to_cell: lambda pandas: pandas.DataFrame({"count": [0, 0]}),
+    add_after_reading_a_column: lambda pandas: pandas.DataFrame(0.0, index=["loss"], columns=["sum"]),
     add_item: lambda pandas: pandas.Series(dtype=float, name="losses"),
     concatenate: lambda _: None,
 }

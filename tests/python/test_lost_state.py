@@ -97,18 +97,6 @@ class TestContainers:
     def test_one_of_an_extension_is_saved(self, create, change, read):
         assert read(resume(loop_with(create, lambda kept, _, step: change(kept, step)))) == 15
 
-    @pytest.mark.long
-    @pytest.mark.needs("pandas")
-    def test_a_table_keeps_its_numbers(self):
-        import pandas
-
-        def add(table, model, step):
-            assert table["sum"].sum() >= 0
-            table.at["loss", "sum"] += step
-
-        kept = resume(loop_with(lambda: pandas.DataFrame(0.0, index=["loss"], columns=["sum"]), add))
-        assert kept.at["loss", "sum"] == 15
-
 
 class TestCopies:
     @pytest.mark.slow
