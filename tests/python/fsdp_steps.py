@@ -187,10 +187,6 @@ class Accumulating:
             self.critic(real)
 
 
-class SecondAccumulates(Accumulating, Second):
-    pass
-
-
 class First(Second):
     options = {"use_orig_params": True}
 
@@ -267,6 +263,10 @@ class Contained(Second):
     def __init__(self):
         super().__init__()
         self.for_student = Container([self.for_student])
+
+
+class ContainedAccumulates(Accumulating, Contained):
+    pass
 
 
 class Replicated(Second):

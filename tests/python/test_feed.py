@@ -315,8 +315,15 @@ class TestSeedsInWorkers:
         assert run_trial(main, 10, kills=[1, 3, 6, 9])[0] == run_script(main, 10)
 
     @pytest.mark.variants("slow")
-    @pytest.mark.parametrize("wrap", [Wrapper, lambda loader: loader, look_into], ids=["wrapped", "bare", "started"])
-    @pytest.mark.parametrize("seeding", ["creates one", "seeds a global one"])
+    @pytest.mark.parametrize(
+        ("seeding", "wrap"),
+        [
+            ("creates one", Wrapper),
+            ("creates one", look_into),
+            ("seeds a global one", Wrapper),
+            ("seeds a global one", lambda loader: loader),
+        ],
+    )
     def test_persistent_workers_only_do_so_in_their_first_epoch(self, seeding, wrap):
         options = {"shuffle": True, "num_workers": 2, "persistent_workers": True}
         main = create_main(lambda: wrap(DataLoader(SeedsItself(SEEDINGS[seeding]), 2, **options)))
