@@ -91,13 +91,12 @@ def mark(name):
 
 @pytest.mark.filterwarnings("ignore")
 class TestShards:
-    @pytest.fixture(autouse=True)
-    def imported_before_the_forks(self):
-        import torch._dynamo  # noqa: F401 - every optimizer imports it
-
     @pytest.mark.slow
     @pytest.mark.parametrize("name", [mark(name) for name in CASES])
     def test_a_script_keeps_its_weights_and_its_metrics_through_audits_and_a_restart(self, name):
+        if CASES[name].has_torchmetrics:
+            import torchmetrics  # noqa: F401 - otherwise, each fork would import it
+
         main = functools.partial(validating_steps.main, name)
         audits = [0, EPOCH_STEPS - 1, EPOCH_STEPS, 2 * EPOCH_STEPS]
         stop = 2 * EPOCH_STEPS + 2
