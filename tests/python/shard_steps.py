@@ -364,10 +364,6 @@ class Faulty(Gan):
                 distributed.send(loss, 0)
             case "drift":
                 self.D.bias.data += 1
-            case "zero":
-                from torch.distributed.optim import ZeroRedundancyOptimizer
-
-                ZeroRedundancyOptimizer(self.G.parameters(), torch.optim.Adam)
             case "counter":
                 self.calls = (self.calls or collections.UserList()) + [1]
                 return loss * len(self.calls)

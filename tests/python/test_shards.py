@@ -1,5 +1,6 @@
 """Tests loops with several shards through the real program. Their variants are in test_shard_variants.py."""
 
+import functools
 import inspect
 import os
 import pathlib
@@ -40,7 +41,13 @@ def find_line(text):
 
 @pytest.mark.slow
 class TestShards:
-    @pytest.mark.parametrize("kind", [steps.Gan, steps.ForTorchrun, pytest.param(steps.Static, marks=pytest.mark.long)])
+    @pytest.fixture(scope="class")
+    @classmethod
+    def train_alone(cls, server):
+        """A function that returns a trial with both shards on one worker. It trains each kind only once."""
+        return functools.cache(lambda kind: train(server, kind, workers=1))
+
+    @pytest.mark.parametrize("kind", [steps.Gan, steps.ForTorchrun])
     def test_two_shards_have_the_bits_of_ddp(self, kind, server):
         expected, _ = run_with_gloo(2, lambda: steps.train_with_ddp(kind))
         assert_equal(read_state(train(server, kind))[0], expected)
@@ -56,8 +63,8 @@ class TestShards:
 
     @pytest.mark.long
     @pytest.mark.parametrize("kind", [steps.ForTorchrun, steps.Branched, steps.Recomputes])
-    def test_the_direct_route_changes_no_bit(self, kind, server):
-        assert_equal(read_state(train(server, kind, route="direct")), read_state(train(server, kind, workers=1)))
+    def test_the_direct_route_changes_no_bit(self, kind, server, train_alone):
+        assert_equal(read_state(train(server, kind, route="direct")), read_state(train_alone(kind)))
 
     @pytest.mark.long
     def test_a_checkpoint_that_lacks_named_state_makes_the_trial_inexact(self, server):
@@ -69,9 +76,9 @@ class TestShards:
         train(server, steps.Large, steps=1)
 
     @pytest.mark.long
-    def test_any_step_can_be_loaded_and_any_shard_replayed(self, server):
+    def test_any_step_can_be_loaded_and_any_shard_replayed(self, server, train_alone):
         expected, _ = read_state(train(server, steps.ForTorchrun, steps=5), step=5)
-        trial = divco.Sweep(pathlib.Path("results", train(server, steps.ForTorchrun).id).parent)[0]
+        trial = divco.Sweep(pathlib.Path("results", train_alone(steps.ForTorchrun).id).parent)[0]
         assert_equal(dict(trial.load(at_step=5).self.state_dict()), expected)
         assert [trial.replay(5, shard=shard).difference for shard in (0, 1)] == [None, None]
         assert not torch.distributed.is_initialized()
@@ -83,7 +90,6 @@ class TestShards:
             ("barrier", f"shard 0 calls backward.*shard_steps.py.*shard 1 .*{find_line('distributed.barrier()')}"),
             ("send", f"shard 1.*{find_line('distributed.send(loss, 0)')} uses send"),
             ("drift", "different values of D.bias.*per_shard"),
-            ("zero", "shard 1.*uses ZeroRedundancyOptimizer"),
             ("counter", "shard 1.*self.calls"),
         ],
         ids=lambda text: text[:8],

@@ -2,6 +2,7 @@
 
 import contextlib
 import cProfile
+import functools
 import os
 import pathlib
 import pstats
@@ -276,24 +277,31 @@ def create_braked_loop(folder):
     return create_loop(act=act)
 
 
+def start_braked(server, name, shards, workers):
+    layout = {"shards": {"data": shards}, "resources": {"workers": workers}}
+    layout |= {"steps": 70, "report_every": 100, "checkpoint": {"every": 70}}
+    arguments = {"folder": os.path.abspath(name)}
+    return divco.run(create_braked_loop, name=name, arguments=arguments, server=server, wait=False, **layout)
+
+
+@functools.cache
+def hash_undisturbed(server, shards):
+    name = f"whole-{shards}"
+    os.mkdir(name)
+    return start_braked(server, name, shards, workers=1).wait()[0].weights_sha256
+
+
 @pytest.mark.long
 class TestWithServer:
     @pytest.mark.parametrize(("shards", "workers"), [(1, 1), (2, 1), (2, 2)])
     def test_a_stop_ends_a_span_in_the_same_step_of_all_shards_and_loses_none(self, shards, workers, server):
-        def start(name):
-            layout = {"shards": {"data": shards}, "resources": {"workers": workers}}
-            layout |= {"steps": 70, "report_every": 100, "checkpoint": {"every": 70}}
-            arguments = {"folder": os.path.abspath(name)}
-            return divco.run(create_braked_loop, name=name, arguments=arguments, server=server, wait=False, **layout)
-
         def read_steps():
             return [list(map(int, file.read_text().split())) for file in folder.glob("steps-*")]
 
-        folder, whole = (pathlib.Path(f"{name}-{shards}-{workers}") for name in ("stopped", "whole"))
-        whole.mkdir()
-        expected = start(whole.name).wait()[0].weights_sha256
+        expected = hash_undisturbed(server, shards)
+        folder = pathlib.Path(f"stopped-{shards}-{workers}")
         (folder / "brake").mkdir(parents=True)
-        sweep = start(folder.name)
+        sweep = start_braked(server, folder.name, shards, workers)
         workspace.wait_until("the span has begun", lambda: any(len(steps) > 1 for steps in read_steps()))
 
         stopped_at = sweep.stop()[0].step
