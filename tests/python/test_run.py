@@ -344,7 +344,8 @@ class TestCluster:
         assert (run(resume=True).id, sweep.state) == (sweep.id, "succeeded")
         assert len(sweep.extend(1).trials()) == 2
         assert sweep.best.picture().png[:4] == PNG
-        assert sweep.download("copy").best.weights_sha256 == sweep.best.weights_sha256
+        copy = sweep.download("copy").best
+        assert (copy.weights_sha256, copy.picture()) == (sweep.best.weights_sha256, sweep.best.picture())
         assert_generator_is_trained(divco.Sweep(sweep.id, server=remote_server).best)
         with pytest.raises(LookupError):
             divco.Sweep("absent", server=remote_server)

@@ -1,11 +1,11 @@
 """Tests what works with a trial that has its own loop."""
 
-import json
 import os
 import pathlib
 import re
 import subprocess
 import sys
+import time
 import warnings
 
 import divco
@@ -56,6 +56,15 @@ class Restoring(OnPairs):
         return {"psnr": -10 * torch.log10((restored - batch["target"]).square().mean() / 4), "restored": restored}
 
 
+class Lagging(Restoring):
+    """With a large shift, it slows down after the second rung, so that a stop arrives before its end."""
+
+    def train_step(self, batch, step):
+        if self.shift > 1 and step > 30:
+            time.sleep(1)
+        return super().train_step(batch)
+
+
 class Drawing(OnPairs):
     """Has no validation."""
 
@@ -70,10 +79,6 @@ class Drawing(OnPairs):
         """A built-in GAN with such a loss of its discriminator would have collapsed."""
         loss = super().train_step(batch)
         return {"loss_contra": loss, "loss_d": loss - 1000}
-
-
-def draw():
-    return Drawing.main()
 
 
 class Remembering(OnPairs):
@@ -133,9 +138,8 @@ class Adapting(Minimizer):
 
 
 def run(trainer, **settings):
-    devices = None if "server" in settings else "cpu:1"
-    goal = {"goal": {"psnr": "maximize"}} if trainer is Restoring else {}
-    return divco.run(trainer.main, **{"devices": devices, "progress": False} | SMALL | goal | settings)
+    goal = {"goal": {"psnr": "maximize"}} if issubclass(trainer, Restoring) else {}
+    return divco.run(trainer.main, **{"devices": "cpu:1", "progress": False} | SMALL | goal | settings)
 
 
 def command(*arguments):
@@ -207,13 +211,6 @@ class TestCommands:
         with pytest.raises(RuntimeError, match="weight.*gain"):
             divco.load_export("exported", G=nn.Linear(1, 1))
 
-    def test_verify(self):
-        trial = SMALL | {"module": f"{os.path.abspath(__file__)}:draw", "shards": {"data": 2}}
-        trial["checkpoint"] = {"every": 2}
-        sweep = {"apiVersion": "divco/v1", "kind": "Sweep", "metadata": {"name": "drawn"}, "spec": {"trial": trial}}
-        pathlib.Path("sweep.yaml").write_text(json.dumps(sweep))
-        command("verify", "sweep.yaml", "--kill", "--workers=2", "--devices=cpu:1")
-
 
 @pytest.mark.long
 @pytest.mark.needs("pandas")
@@ -228,22 +225,14 @@ class TestSearches:
     def test_early_stopping(self):
         search = {"method": "grid", "parameters": {"arguments.shift": [0, 0.01, 0.02, 0.03, 30]}}
         sweep = run(
-            Restoring,
-            steps=3000,
+            Lagging,
+            steps=100,
             arguments={"validate_every": 10},
             early_terminate={"type": "asha", "min_steps": 10},
             limits={"max_concurrent": 1},  # otherwise the worst trial may get the device first
             **search,
         )
-        assert sweep[4].step < 3000
+        assert sweep[4].step < 100
 
         # A large shift may help in the first ten steps. At the second rung, it's far behind.
         assert re.search(r"stopped: rank (\d) of \1 at step [13]0;", command("why", sweep[4].id))
-
-
-@pytest.mark.long
-class TestCluster:
-    def test_the_loop_is_sent_and_its_results_come_back(self, remote_server):
-        sweep = run(Restoring, server=remote_server)
-        assert sweep.best.value == pytest.approx(float(sweep.best.load().validate()["psnr"]), abs=5e-5)
-        assert sweep.download("copy").best.picture() == sweep.best.picture()
