@@ -17,6 +17,7 @@ import os
 import pathlib
 import tempfile
 import threading
+import time
 
 import divco
 import lablib
@@ -41,9 +42,11 @@ def main(fills="nothing"):
 
 
 def fill(what):
-    kept = []
-    while what == "memory":
-        kept.append(os.urandom(1 << 20))
+    if what == "memory":
+        kept = []
+        while len(kept) < 4000:  # more than the test's limit, but not all that the machine has
+            kept.append(b"x" * (1 << 20))
+            time.sleep(0.007)  # the server must get to look before the kernel kills
     if what == "disk":
         pathlib.Path(tempfile.gettempdir(), "model").write_bytes(os.urandom(8_000_000))
         with tempfile.TemporaryFile() as unnamed:
@@ -134,6 +137,7 @@ def test_only_the_trial_that_fills_its_scratch_folder_fails():
     assert_mentions(fill_beside_another_trial("disk", workers=2), "scratch folder", "10 MB")
 
 
+@pytest.mark.own_process  # the server must be in the cgroup
 def test_only_the_trial_that_fills_the_memory_fails(small_memory):
     assert_mentions(fill_beside_another_trial("memory", workers=1), "main memory", "3.0 GB")
     assert "oom_kill 0" in (small_memory / "memory.oom_control").read_text()
