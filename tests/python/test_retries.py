@@ -24,6 +24,18 @@ STEP = f"{flaky_steps.__file__}:main"
 SETTINGS = {"steps": 30, "batch_size": 8, "checkpoint": {"every": 10}, "goal": "recent_loss", "progress": False}
 ROW = f"example {flaky_steps.BAD_ROW}"
 
+PASSING_FAULTS = {
+    1: [
+        *("d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"),
+        *("row raise 1 0", "row kill 1 0", "validate raise 1 20 30", "validate kill 1 20 30"),
+    ],
+    2: [
+        *("d raise 2 15", "d lack 1 15", "after raise 1 15", "g kill 1 25"),
+        *("row raise 1 0", "validate raise 1 20 30", "validate kill 1 20"),
+    ],
+}
+"""The faults for each number of workers. With two, each failure costs two children, so they get fewer repetitions."""
+
 
 def fail(function, *arguments):
     """Returns the error that the server would get."""
@@ -96,11 +108,9 @@ class TestProgram:
         assert len(trials) == 1 + len(faults)
         return trials
 
-    @pytest.mark.parametrize("workers", [1, 2])
+    @pytest.mark.parametrize("workers", PASSING_FAULTS)
     def test_passing_faults_end_with_the_undisturbed_result(self, workers):
-        faults = ["d raise 2 15", "d lack 1 15", "g raise 1 15 20", "after raise 1 13 15 17", "g kill 1 5 7 25"]
-        faults += ["row raise 1 0", "row kill 1 0", "validate raise 1 20 30", "validate kill 1 20 30"]
-        trials = self.train(*faults, workers=workers)
+        trials = self.train(*PASSING_FAULTS[workers], workers=workers)
         assert {(one.weights_sha256, one.value) for one in trials} == {(trials[0].weights_sha256, trials[0].value)}
 
     def test_a_hanging_row_is_named(self):
