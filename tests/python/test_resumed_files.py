@@ -692,3 +692,27 @@ def test_the_last_file_survives_the_end_a_load_and_a_recomputation():
     assert read_tree() == saved
     trial.load(at_step=3)
     assert (read_tree(), read("exits")) == (saved, "trained ")
+
+
+@pytest.mark.long
+@pytest.mark.needs("wandb")
+def test_wandb_gets_each_step_once(monkeypatch):
+    monkeypatch.setenv("WANDB_ERROR_REPORTING", "false")
+    import wandb
+
+    def main():
+        model = torch.nn.Linear(1, 1)
+
+        def train_step(batch, step):
+            wandb.log({f"step {step}": 1})
+            return model(batch).sum()
+
+        return divco.Loop(train_step, torch.utils.data.DataLoader(torch.ones(8, 1)))
+
+    try:
+        with wandb.init(mode="offline") as run:
+            Trial(main).train(5).save()
+            assert run.step == 5
+            assert sorted(key for key in dict(run.summary) if key[0] != "_") == [f"step {step}" for step in range(5)]
+    finally:
+        wandb.teardown()
