@@ -259,11 +259,21 @@ def test_only_an_exact_trial_limits_inductor(is_exact):
 
 
 class Gan(Base):
-    """Each shard has another length, and each process its own cache, as on different machines."""
+    """Each shard has another length, and each process writes its own kernels, as on different machines.
 
-    def __init__(self, caches):
+    They only share the results of the C++ compiler, which Inductor stores by the hash of the source.
+    """
+
+    def __init__(self, cache):
         super().__init__()
-        os.environ["TORCHINDUCTOR_CACHE_DIR"] = f"{caches}/{os.getpid()}"
+        os.environ["TORCHINDUCTOR_CACHE_DIR"] = cache
+        torch._functorch.config.enable_autograd_cache = False
+        torch._inductor.config.fx_graph_cache = False
+
+        # Each process would spend longer on these than on its kernels.
+        torch._inductor.config.cpp_cache_precompile_headers = False
+        torch._inductor.config.cpp.vec_isa_ok = True
+
         self.G = torch.compile(nn.Sequential(nn.Linear(4, 4), nn.LayerNorm(4), nn.Dropout(0.1)), dynamic=True)
         self.D = nn.Linear(4, 1)
         self.for_g = torch.optim.Adam(self.G.parameters())
@@ -300,12 +310,12 @@ class TestProgram:
 
     @pytest.mark.skipif(not shutil.which(os.environ.get("CXX", "g++")), reason="needs g++, which .ci/run installs")
     def test_inductor_gives_one_hash_on_one_and_two_workers(self):
-        caches = pathlib.Path("caches").absolute()
-        settings = {"steps": 20, "batch_size": 8, "shards": {"data": 2}, "arguments": {"caches": str(caches)}}
+        cache = pathlib.Path("inductor").absolute()
+        settings = {"steps": 20, "batch_size": 8, "shards": {"data": 2}, "arguments": {"cache": str(cache)}}
         one, two = (
             divco.run(Gan.main, results=f"on{count}", devices="cpu:2", resources={"workers": count}, **settings).best
             for count in (1, 2)
         )
         assert one.weights_sha256 == two.weights_sha256
         assert one.metrics["graphs"] == two.metrics["graphs"] == 2
-        assert sum(any(cache.rglob("*.so")) for cache in caches.iterdir()) >= 2 * 2  # each shard of each run
+        assert any(cache.rglob("*.so"))
