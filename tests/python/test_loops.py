@@ -4,6 +4,7 @@ import os
 import pathlib
 import re
 import runpy
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -15,8 +16,14 @@ from torch.nn.utils import parameters_to_vector
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 EXAMPLES = REPOSITORY / "examples/python/loops"
-TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc-per-node", "2")
 PATIENCE_SECONDS = 600
+
+# This is torchrun, whose ranks inherit its imports.
+TORCHRUN = """
+import sys, torch._dynamo, {library}
+from torch.distributed import run
+run.main(["--standalone", "--nproc-per-node=2", "--start-method=fork", "--run-path", sys.argv[1]])
+"""
 
 IMPORTS = """
 import divco, torch
@@ -33,13 +40,14 @@ def create_model():
 """
 
 
-def train(*arguments):
+def train(*arguments, **variables):
     """Runs Python in an empty folder, and returns the weights that it saves, as one vector."""
     # Unlike subprocess.run, timeout sends SIGTERM first, so that torchrun ends its processes.
     command = ["timeout", "--verbose", "--kill-after=60", str(PATIENCE_SECONDS), sys.executable, *arguments]
-    variables = os.environ | KERNEL_VARIABLES | {"CUDA_VISIBLE_DEVICES": "-1"}  # on a GPU, the port would use TF32
+    if shutil.which("nvidia-smi"):
+        variables["CUDA_VISIBLE_DEVICES"] = "-1"  # on a GPU, the port would use TF32
     with tempfile.TemporaryDirectory() as folder:
-        end = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True)
+        end = subprocess.run(command, cwd=folder, env=os.environ | variables, capture_output=True, text=True)
         assert end.returncode == 0, f"{arguments[-1]}\n{end.stdout}{end.stderr}"
         return parameters_to_vector(torch.load(f"{folder}/model.pt").values())
 
@@ -57,20 +65,21 @@ class TestWeights:
         cls.initial = parameters_to_vector(create_model().state_dict().values())
         cls.trained = train(EXAMPLES / "with_divco.py")
 
-    def compare(self, script):
-        expected = train(*TORCHRUN, EXAMPLES / script)
+    def compare(self, script, library):
+        launcher = TORCHRUN.format(library=library)
+        expected = train("-c", launcher, EXAMPLES / script, PYTHONPATH=str(EXAMPLES), **KERNEL_VARIABLES)
         error = torch.dist(self.trained, expected) / torch.dist(self.initial, expected)
         print(f"{script}: {error:.1e} of the distance that the weights have moved")
         assert error < 1e-5
 
     def test_plain_pytorch(self):
-        self.compare("with_ddp.py")
+        self.compare("with_ddp.py", "torch")
 
     def test_lightning(self):
-        self.compare("with_lightning.py")
+        self.compare("with_lightning.py", "lightning")
 
     def test_accelerate(self):
-        self.compare("with_accelerate.py")
+        self.compare("with_accelerate.py", "accelerate")
 
 
 class TestGuide:
@@ -82,22 +91,24 @@ class TestGuide:
         originals = [EXAMPLES / f"with_{name}.py" for name in ("ddp", "accelerate", "lightning")]
         assert printed == [definitions.search(file.read_text())[1] for file in originals]
 
-    def train_section(self, title, start):
-        """Runs the first code below a title, and returns the state of its trial."""
+    def train_section(self, title, start, monkeypatch):
+        """Runs the first code below a title, whose trial must be exact."""
         code = re.search(rf"^## {title}\n.*?^```python\n(.*?)^```", self.text, re.MULTILINE | re.DOTALL)[1]
-        pathlib.Path("port.py").write_text(f"{IMPORTS}{start}\n{code}print(sweep.best.state, sweep.best.inexact)")
-        variables = os.environ | {"PYTHONPATH": f"{os.environ['PYTHONPATH']}:{EXAMPLES}"}
-        return subprocess.check_output([sys.executable, "port.py"], env=variables, text=True).splitlines()[-1]
+        port = pathlib.Path("port.py").absolute()
+        port.write_text(f"{IMPORTS}{start}\n{code}")
+        monkeypatch.syspath_prepend(EXAMPLES)
+        best = runpy.run_path(str(port), run_name="__main__")["sweep"].best
+        assert (best.state, best.inexact) == ("succeeded", False)
 
     @pytest.mark.long
     @pytest.mark.needs("lightning")
-    def test_its_port_of_fabric_trains(self):
-        assert self.train_section("Fabric", "import lightning as L") == "succeeded False"
+    def test_its_port_of_fabric_trains(self, monkeypatch):
+        self.train_section("Fabric", "import lightning as L", monkeypatch)
 
     @pytest.mark.long
     @pytest.mark.needs("transformers", "accelerate")
-    def test_its_step_around_the_trainer_of_hugging_face_trains(self):
-        assert self.train_section("Hugging Face's Trainer", TINY_GPT) == "succeeded False"
+    def test_its_step_around_the_trainer_of_hugging_face_trains(self, monkeypatch):
+        self.train_section("Hugging Face's Trainer", TINY_GPT, monkeypatch)
 
     def test_its_port_of_plain_pytorch_is_that_of_the_file(self):
         diff = re.search(r"^```diff\n(.*?)^```", self.text, re.MULTILINE | re.DOTALL)[1]
