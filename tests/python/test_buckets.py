@@ -99,11 +99,9 @@ class TestBuckets:
         pathlib.Path("pixels").write_bytes(random.Random(0).randbytes(1000))
         return run("alone")
 
-    @pytest.mark.parametrize(("workers", "is_killed"), [(3, False), (1, True)])
-    def test_workers_and_kills_change_nothing(self, alone, workers, is_killed):
-        if is_killed:
-            pathlib.Path("kill").touch()
-        trial = run(f"results-{workers}", workers)
+    def test_more_workers_and_a_kill_change_nothing(self, alone):
+        pathlib.Path("kill").touch()
+        trial = run("killed", workers=3)
         assert not os.path.exists("kill")
         assert (trial.weights_sha256, trial.metrics["error"]) == (alone.weights_sha256, alone.metrics["error"])
 

@@ -13,7 +13,7 @@ import pytest
 import torch
 from torch import nn
 
-pytestmark = [pytest.mark.long, pytest.mark.needs("pandas")]
+pytestmark = pytest.mark.long
 
 
 def denoise():
@@ -40,7 +40,7 @@ def denoise():
             samples = samples - ema(samples) / 20
         return {"error": (samples - images[:4]).square().mean(), "samples": samples.tanh()}
 
-    return divco.Loop(train_step, images, validate=validate, validate_every=40)
+    return divco.Loop(train_step, images, validate=validate, validate_every=50)
 
 
 def kill_everything():
@@ -63,7 +63,7 @@ def list_descendants(parent):
 
 
 def run(main, results, workers=1, **settings):
-    defaults = {"steps": 2, "batch_size": 9, "shards": {"data": 3}, "progress": False}
+    defaults = {"steps": 40, "batch_size": 9, "shards": {"data": 3}, "progress": False}
     resources = {"devices": f"cpu:{workers}", "resources": {"workers": workers}}
     return divco.run(main, results=results, **resources, **defaults | settings)
 
@@ -85,25 +85,18 @@ def list_saved(results):
     return sorted(int(folder.name.split("-")[1]) for folder in folders)
 
 
-class TestWorkers:
-    def test_one_and_two_workers_get_the_same_results(self):
-        for workers in 1, 2:
-            run(denoise, f"{workers}", workers)
-        assert read_results("1") == read_results("2")
-        assert list(read_results("1")[0]) == [2]
+def test_the_same_call_goes_on_from_the_clock_after_a_kill_and_ends_with_the_results_of_two_workers():
+    whole = run(denoise, "whole", workers=2)
+    pathlib.Path("kill").write_text(str(os.getpid()))
+    with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), pytest.raises(RuntimeError):
+        run(denoise, "killed")
+    assert list_saved("killed")[-1] in range(11, 26)
+    [killed] = pathlib.Path("killed").glob("*/trials")
 
-
-class TestClock:
-    def test_the_same_call_goes_on_from_the_clock_after_a_kill(self):
-        whole = run(denoise, "whole", steps=40)
-        pathlib.Path("kill").write_text(str(os.getpid()))
-        with mock.patch.dict(os.environ, DIVCO_SERVER_RECOVERY_MINUTES="0.0001"), pytest.raises(RuntimeError):
-            run(denoise, "killed", steps=40)
-        assert list_saved("killed")[-1] in range(11, 26)
-
-        resumed = run(denoise, "killed", steps=40)
-        assert (whole.id, whole.best.weights_sha256) == (resumed.id, resumed.best.weights_sha256)
-        assert read_results("whole") == read_results("killed")
-        assert whole.best.metrics["recent_loss"] == resumed.best.metrics["recent_loss"]
-        assert [line["epoch"] for line in read_lines("killed") if line["step"] == 10] == [1]
-        assert list_saved("killed") == [40]
+    resumed = run(denoise, "killed")
+    assert (resumed.id, resumed.best.weights_sha256) == (killed.parent.name, whole.best.weights_sha256)
+    assert list(read_results("whole")[0]) == [40]
+    assert read_results("whole") == read_results("killed")
+    assert whole.best.metrics["recent_loss"] == resumed.best.metrics["recent_loss"]
+    assert [line["epoch"] for line in read_lines("killed") if line["step"] == 10] == [1]
+    assert list_saved("killed") == [40]
