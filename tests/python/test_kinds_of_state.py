@@ -149,13 +149,16 @@ class LazyTotal(nn.Module):
         self.total = None if value is None else Total(value)
 
 
-@pytest.mark.parametrize("kind", KINDS)
 class TestKinds:
     @pytest.mark.variants("slow")
+    @pytest.mark.parametrize("kind", KINDS)
     def test_it_continues_as_in_a_plain_loop(self, kind):
         assert_as_in_pytorch(create_kind(*KINDS[kind]))
 
     @pytest.mark.long
+    @pytest.mark.parametrize(
+        "kind", ["absent", "array", "records", "new objects", "owner", "parameter", "module", "alias", "layer"]
+    )
     def test_each_shard_keeps_its_own(self, kind):
         separate = "kept_0" if kind in ("parameter", "module") else ()  # shards must agree on any other weights
         assert_shards_continue(type("Separate", (create_kind(*KINDS[kind]),), {"separate": separate}))
@@ -203,30 +206,6 @@ def test_a_checkpoint_in_another_format_is_refused(monkeypatch):
         checkpoint = Trial(Base.main).train(1).read_state()
     with pytest.raises(ChangedError, match="another format"):
         Trial(Base.main).load(1, checkpoint)
-
-
-@pytest.mark.long
-@pytest.mark.needs("diffusers", "torchmetrics")
-class TestLibraries:
-    def test_the_average_of_diffusers(self):
-        from diffusers.training_utils import EMAModel
-
-        def follow(step, _):
-            step.kept.step(step.G.parameters())
-            return step.kept.shadow_params[0].sum()
-
-        assert_as_in_pytorch(create_kind(lambda s: EMAModel(s.G.parameters()), follow))
-
-    def test_a_metric_that_an_epochs_end_resets(self):
-        from torchmetrics import MeanMetric
-
-        def add(step, x):
-            if step.kept.weight == 4:
-                step.kept.reset()
-            step.kept.update(x)
-            return step.kept.compute()
-
-        assert_as_in_pytorch(create_kind(lambda s: MeanMetric(), add))
 
 
 class WithHead(Base):

@@ -5,28 +5,47 @@ import library_steps
 import plain_loop
 import pytest
 import torch
+from assertions import assert_equal
 from ordinary_steps import Base
 from stand_in import Trial
+from test_child import assert_as_in_pytorch
+from test_kinds_of_state import create_kind
 from torch.utils.data import DataLoader
+from trials import load_exported
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("torchvision", "diffusers", "transformers", "peft")]
 
-KINDS = [library_steps.Classifier, library_steps.Diffusion, library_steps.Lora]
 STEPS = 3
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_the_program_gives_the_weights_of_a_plain_loop(kind, server):
-    trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]
+class TestProgram:
+    def train(self, kind, server):
+        """Returns a trial and its loaded trainer, which has the weights of a plain loop, and that loop's trainer."""
+        trial = divco.run(kind.main, server=server, steps=STEPS, batch_size=4, seed=0, progress=False)[0]
 
-    def main():
-        trainer = kind()
-        loader = DataLoader(trainer.load_data(), 4, shuffle=True)
-        trainer.load_data = lambda: loader
-        return trainer.create_loop()
+        def main():
+            trainer = kind()
+            loader = DataLoader(trainer.load_data(), 4, shuffle=True)
+            trainer.load_data = lambda: loader
+            return trainer.create_loop()
 
-    expected = plain_loop.train(main, STEPS).self.state_dict()
-    torch.testing.assert_close(trial.load(at_step=STEPS).self.state_dict(), expected, rtol=0, atol=0)
+        expected = plain_loop.train(main, STEPS).self
+        loaded = trial.load(at_step=STEPS).self
+        assert_equal(loaded.state_dict(), expected.state_dict())
+        return trial, loaded, expected
+
+    @pytest.mark.parametrize("kind", [library_steps.Classifier, library_steps.Lora])
+    def test_it_gives_the_weights_of_a_plain_loop(self, kind, server):
+        self.train(kind, server)
+
+    @pytest.mark.filterwarnings("error::UserWarning:test_libraries")
+    def test_loading_and_an_export_also_give_the_average_of_diffusers(self, server):
+        trial, loaded, expected = self.train(library_steps.Diffusion, server)
+        assert_equal(loaded.ema.shadow_params, expected.ema.shadow_params)
+
+        built = library_steps.Diffusion.main()
+        load_exported(trial, built, at_step=STEPS)
+        assert_equal(built.self.ema.shadow_params, expected.ema.shadow_params)
 
 
 class TestState:
@@ -68,3 +87,28 @@ class TestState:
                 return {"error": self.error(self.G(torch.ones(2, 8)), torch.ones(2, 4))}
 
         self.train(Step)
+
+
+@pytest.mark.needs("torchmetrics")
+@pytest.mark.usefixtures("no_generators_of_libraries")
+@pytest.mark.filterwarnings("ignore")
+class TestStateThatTheLossReads:
+    def test_the_average_of_diffusers(self):
+        from diffusers.training_utils import EMAModel
+
+        def follow(step, _):
+            step.kept.step(step.G.parameters())
+            return step.kept.shadow_params[0].sum()
+
+        assert_as_in_pytorch(create_kind(lambda s: EMAModel(s.G.parameters()), follow))
+
+    def test_a_metric_that_an_epochs_end_resets(self):
+        from torchmetrics import MeanMetric
+
+        def add(step, x):
+            if step.kept.weight == 4:
+                step.kept.reset()
+            step.kept.update(x)
+            return step.kept.compute()
+
+        assert_as_in_pytorch(create_kind(lambda s: MeanMetric(), add))
