@@ -12,7 +12,6 @@ import pathlib
 import random
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import traceback
@@ -268,24 +267,21 @@ class TestLoop(Checkpoints):
         self.assert_only_approximates(f"{sweep.id}/0@1", "inexact")
 
     def test_a_replay_with_the_kernels_of_a_child_has_the_bits_of_the_trial_unless_the_code_differs(self):
-        sweep = self.train(shards={"data": 1}, steps=6)
-        code = f"""
-import divco, opened_steps
-class Other(opened_steps.Gan):
-    def generate(self, batch):
-        return 2 * super().generate(batch)
-def other():
-    gan = Other(None, 1000)
-    return divco.Loop(gan.train_step)
-trial = divco.Sweep({sweep.id!r}, server={self.server!r})[0]
-print(trial.replay(6, using=opened_steps.main).is_exact, trial.replay(6, using=other).is_exact)
-sharded = divco.Sweep({self.sweep.id!r}, server={self.server!r})[0]
-print(sharded.replay(6).is_exact, sharded.replay(6, using=other).is_exact)
-"""
-        kernels = {"MKL_CBWR": "AVX2", "ATEN_CPU_CAPABILITY": "avx2", "ONEDNN_MAX_CPU_ISA": "AVX2"}
-        path = {"PYTHONPATH": os.pathsep.join(os.path.dirname(one) for one in (*divco.__path__, opened_steps.__file__))}
-        printed = subprocess.check_output([sys.executable, "-c", code], env=os.environ | kernels | path, text=True)
-        assert printed.split() == ["True", "False", "True", "False"]
+        """This process has those kernels from conftest.py."""
+
+        class Other(opened_steps.Gan):
+            def generate(self, batch):
+                return 2 * super().generate(batch)
+
+        def other():
+            gan = Other(None, 1000)
+            return divco.Loop(gan.train_step)
+
+        single = self.train(shards={"data": 1}, steps=6)[0]
+        assert single.replay(6, using=opened_steps.main).is_exact
+        assert not single.replay(6, using=other).is_exact
+        assert self.trial.replay(6).is_exact
+        assert not self.trial.replay(6, using=other).is_exact
 
     def test_a_batch_names_its_rows(self):
         batch = self.trial.batch(3)
