@@ -89,6 +89,8 @@ class Guide:
 
 
 class TestReadme(Guide):
+    """WithoutLibtorchTests runs the README's loop."""
+
     @pytest.mark.slow
     def test_search(self):
         self.follow("README.md", since="Search DivCo's hyperparameters", until="Your own images")
@@ -102,26 +104,22 @@ class TestReadme(Guide):
         self.follow("README.md", since="Your own images", until="Your own loop")
         self.assert_written("results/shoes/trials/0/samples/*.png", "generated/*.png")
 
-    @pytest.mark.long
-    def test_own_loop(self):
-        """In CI, WithoutLibtorchTests runs this script with the newest PyTorch."""
-        self.follow("README.md", since="Your own loop", until="Figures")
-        self.assert_written("denoiser.pt")
-
 
 @pytest.mark.long
 @pytest.mark.needs("torchvision")
 class TestTutorials(Guide):
     """test_cluster_tutorial.py has the fourth one."""
 
-    @pytest.fixture
-    def fashion_mnist(self):
-        """Puts the data set where torchvision would download it."""
+    def write_fashion_mnist(self, count):
+        """Puts the first examples of the data set where torchvision would download it."""
         source = pathlib.Path(os.environ.get("DIVCO_DATA", "/usr/share/datasets"), "fashion-mnist")
         raw = self.folder / "data/FashionMNIST/raw"
         raw.mkdir(parents=True)
         for archive in source.glob("*.gz"):
-            (raw / archive.stem).write_bytes(gzip.decompress(archive.read_bytes()))
+            with gzip.open(archive) as file:
+                kind, _ = file.read(4), file.read(4)
+                shape, size = (file.read(8), 28 * 28) if "images" in archive.name else (b"", 1)
+                (raw / archive.stem).write_bytes(kind + count.to_bytes(4, "big") + shape + file.read(count * size))
 
     def test_images(self):
         random = numpy.random.default_rng(0)
@@ -135,7 +133,8 @@ class TestTutorials(Guide):
         self.follow("docs/tutorials/images.md")
         self.assert_written("results/streets/trials/0/samples/*.png", "new-streets/*.png", "four-streets.png")
 
-    def test_loop_gets_the_same_weights_on_one_device_and_on_two(self, fashion_mnist):
+    def test_loop_gets_the_same_weights_on_one_device_and_on_two(self):
+        self.write_fashion_mnist(1280)
         self.follow("docs/tutorials/loop.md")
         self.assert_written("samples.png")
         script = (self.folder / "example.py").read_text()
@@ -144,7 +143,8 @@ class TestTutorials(Guide):
         assert len(sweeps) == 2
         assert sweeps[0].best.weights_sha256 == sweeps[1].best.weights_sha256
 
-    def test_search(self, fashion_mnist):
+    def test_search(self):
+        self.write_fashion_mnist(6000)
         self.follow("docs/tutorials/search.md")
         self.assert_written("denoiser.pt", "results/*/trials/11")
 
