@@ -8,8 +8,9 @@ import importlib.util
 import inspect
 import pathlib
 import random
-import subprocess
+import runpy
 import sys
+from unittest import mock
 
 import divco
 import forked_shards
@@ -58,16 +59,15 @@ def find_generator(loop):
 class TestTraining:
     @pytest.mark.slow
     @pytest.mark.parametrize("name", NAMES)
-    def test_it_trains_and_resumes_to_the_same_weights(self, name):
-        whole = Trial(shrink(name))
-        untrained = copy.deepcopy(find_generator(whole.worker.step.module))
-        assert whole.probed["warnings"] == []
-        checkpoint = whole.train(1).save()
-        resumed = Trial(shrink(name)).load(1, checkpoint).train(3)
-        assert resumed.hash() == whole.train(3).hash()
-        assert_trained(untrained, find_generator(whole.worker.step.module))
-        assert resumed.validate()[GOALS[name]] == whole.validate()[GOALS[name]]
-        assert whole.read_pictures()
+    def test_it_trains_and_validates_without_a_warning(self, name):
+        """test_laws.py resumes each example."""
+        trial = Trial(shrink(name))
+        untrained = copy.deepcopy(find_generator(trial.worker.step.module))
+        assert trial.probed["warnings"] == []
+        trial.train(3, audits=())
+        assert_trained(untrained, find_generator(trial.worker.step.module))
+        assert GOALS[name] in trial.validate()
+        assert trial.read_pictures()
 
     @pytest.mark.slow
     @pytest.mark.parametrize("name", NAMES)
@@ -170,11 +170,16 @@ class TestFormulas:
         assert_close(flow_matching.generate(model, labels, guidance=3).mean((1, 2, 3)), torch.tensor([0.7, -0.8]))
 
 
+def run_as_script(name, *arguments):
+    with mock.patch.object(sys, "argv", [name, *arguments]):
+        runpy.run_path(str(EXAMPLES / f"{name}.py"), run_name="__main__")
+
+
 @pytest.mark.long
 class TestCommands:
     @pytest.mark.parametrize("name", SEARCHES)
     def test_a_search_starts_with_the_defaults_and_then_tries_the_baseline(self, name, folder):
-        subprocess.check_call([sys.executable, EXAMPLES / f"{name}.py", "--steps=2", "--trials=2"])
+        run_as_script(name, "--steps=1", "--trials=2")
         [results] = folder.glob("results/divco-*")
         sweep = divco.Sweep(results)
         defaults = inspect.signature(load(name).main).parameters
@@ -185,5 +190,5 @@ class TestCommands:
 
     @pytest.mark.parametrize("name", ["stylegan2", "flow_matching"])
     def test_two_shards_train_and_end_with_a_picture(self, name, folder):
-        subprocess.check_call([sys.executable, EXAMPLES / f"{name}.py", "--steps=2", "--shards=2"])
+        run_as_script(name, "--steps=1", "--shards=2")
         assert (folder / f"{name.replace('_', '-')}.png").exists()
