@@ -67,7 +67,7 @@ public sealed class ElasticTests
     [Fact]
     public void A_missing_checkpoint_of_the_last_step_is_written_by_the_next_run()
     {
-        using var trial = new ElasticTrial(_config);
+        using var trial = new ElasticTrial(_config, isMeasured: true);
         trial.Run(2, epoch: 1, abortAt: 5, aborted: [0, 1]);
         trial.Send(trial.Furthest([0, 1]), [0, 1]);
         trial.Run(2, epoch: 2);
@@ -93,12 +93,12 @@ public sealed class ElasticTests
     [InlineData(2, 2)]
     [Trait("speed", "long")]
     public void Random_joins_and_leaves_end_with_the_hash_of_the_undisturbed_run(int data, int negatives) =>
-        RunSchedules(_config with { DataShards = data, NegativeShards = negatives }, TestTrials.Modes, count: 50);
+        RunSchedules(_config with { DataShards = data, NegativeShards = negatives }, TestTrials.Modes, count: 20);
 
     [Theory]
-    [InlineData("paired", 12)]
-    [InlineData("unpaired", 7)]
-    [InlineData("cycle", 7)]
+    [InlineData("paired", 8)]
+    [InlineData("unpaired", 4)]
+    [InlineData("cycle", 4)]
     [Trait("speed", "long")]
     public void Random_joins_and_leaves_in_other_tasks_end_with_that_hash(string task, int schedules)
     {

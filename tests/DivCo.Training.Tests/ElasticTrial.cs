@@ -16,10 +16,11 @@ internal sealed class ElasticTrial : IDisposable
     private readonly TrainingConfig _config;
 
     /// <param name="data">The training images. Null for the synthetic data set.</param>
-    public ElasticTrial(TrainingConfig config, Dataset? data = null)
+    /// <param name="isMeasured">True to give the checkpoints their samples.</param>
+    public ElasticTrial(TrainingConfig config, Dataset? data = null, bool isMeasured = false)
     {
         _config = config;
-        Folder = new TrainingFolder { Data = data ?? TestTrials.Modes };
+        Folder = new TrainingFolder { Data = data ?? TestTrials.Modes, IsMeasured = isMeasured };
         Replicas = [.. Enumerable.Range(0, Devices).Select(_ => Folder.Replica(config))];
         Hashes = GetBaselineHashes(config, Folder.Data);
     }
@@ -115,7 +116,7 @@ internal sealed class ElasticTrial : IDisposable
     private static Dictionary<long, string> GetBaselineHashes(TrainingConfig config, Dataset data)
     {
         var hashes = new ConcurrentDictionary<long, string>();
-        using var folder = new TrainingFolder { Data = data };
+        using var folder = new TrainingFolder { Data = data, IsMeasured = false };
         using var replica = folder.Replica(config);
         Ranks.Run(1, communicator =>
             TrainingLoop.Run(folder.Rank(replica, communicator) with { StopRequested = Note }, default)

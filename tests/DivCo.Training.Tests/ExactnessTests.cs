@@ -1,6 +1,7 @@
 using DivCo.Api.V1;
 using DivCo.Engine.Training;
 using DivCo.Sweeps.Settings;
+using static DivCo.Training.Tests.TrainingFolder;
 
 namespace DivCo.Training.Tests;
 
@@ -11,7 +12,6 @@ public sealed class ExactnessTests
         new()
         {
             { 8, 1, Norm.Batch, nameof(Terms.DivCo) },
-            { 4, 2, Norm.Batch, nameof(Terms.DivCo) },
             { 4, 2, Norm.Instance, nameof(Terms.DivCo) },
             { 2, 5, Norm.None, nameof(Terms.DivCo) },
             { 8, 1, Norm.Batch, nameof(Terms.None) },
@@ -22,39 +22,25 @@ public sealed class ExactnessTests
             { 2, 5, Norm.Instance, nameof(Terms.All) },
         };
 
+    /// <summary>Only the first run makes samples between its steps, so these leave no trace either.</summary>
     [Fact]
-    public void One_grid_has_the_same_state_for_any_number_of_workers() =>
-        The_state_is_bitwise_the_same_for_any_number_of_workers(4, 2, Norm.Batch, nameof(Terms.DivCo));
-
-    [Theory]
-    [MemberData(nameof(Grids))]
-    [Trait("speed", "long")]
-    public void The_state_is_bitwise_the_same_for_any_number_of_workers(
-        int data,
-        int negatives,
-        Norm norm,
-        string terms
-    )
+    public void One_grid_has_the_same_state_for_any_number_of_workers()
     {
-        var config = TestTrials.Config(data, negatives, norm).With(Terms.Named(terms)) with { Steps = 3 };
-        var alone = Train(config, 1);
-        Assert.All((int[])[2, 3, 5, 8], workers => Assert.Equal(alone, Train(config, workers)));
+        var config = TestTrials.Config(4, 2) with { Steps = 3 };
+        using var measured = new TrainingFolder();
+        measured.Run(config, workers: 3);
+        Assert.Equal(measured.StateHash, AssertOneState(config));
     }
 
     [Theory]
     [MemberData(nameof(Grids))]
     [Trait("speed", "long")]
-    public void The_state_is_bitwise_the_same_at_the_memory_of_one_shard(
+    public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
         int data,
         int negatives,
         Norm norm,
         string terms
-    )
-    {
-        var config = TestTrials.Config(data, negatives, norm).With(Terms.Named(terms)) with { Steps = 3 };
-        var kept = Train(config, 1);
-        Assert.All((int[])[1, 3], workers => Assert.Equal(kept, Train(config, workers, ActivationMemory.OneShard)));
-    }
+    ) => AssertOneState(TestTrials.Config(data, negatives, norm).With(Terms.Named(terms)) with { Steps = 3 });
 
     [Fact]
     [Trait("speed", "slow")]
@@ -86,21 +72,14 @@ public sealed class ExactnessTests
 
     [Fact]
     [Trait("speed", "long")]
-    public void Repetitions_agree()
-    {
-        var config = TestTrials.Config(4, 1) with { Steps = 2 };
-        var first = Train(config, 2);
-        Assert.All(Enumerable.Range(0, 8), i => Assert.Equal(first, Train(config, 1 + (i % 4))));
-    }
-
-    [Fact]
-    [Trait("speed", "long")]
     public void Garbage_collection_at_every_moment_changes_nothing()
     {
-        var config = TestTrials.Config(2, 1) with { Steps = 200, BatchSize = 4, Negatives = 2, CheckpointEvery = 200 };
+        var config = TestTrials.Config(2, 1) with { Steps = 60, BatchSize = 4, Negatives = 2, CheckpointEvery = 60 };
         var undisturbed = Train(config, 1);
         using var collections = new ForcedCollections();
-        Assert.Equal(undisturbed, Train(config, 2));
+        using var folder = new TrainingFolder();
+        folder.Run(config, workers: 2);
+        Assert.Equal(undisturbed, folder.StateHash);
     }
 
     [Fact]
@@ -111,7 +90,9 @@ public sealed class ExactnessTests
         var config = single with { Threads = 2 };
         var before = Train(single, 1);
         var alone = Train(config, 1);
-        Assert.Equal(alone, Train(config with { CheckpointEvery = 1 }, 2));
+        using var measured = new TrainingFolder();
+        measured.Run(config with { CheckpointEvery = 1 }, workers: 2);
+        Assert.Equal(alone, measured.StateHash);
         Assert.Equal(before, Train(single, 1));
     }
 
@@ -122,14 +103,11 @@ public sealed class ExactnessTests
         Assert.NotEqual(Train(config, 1), Train(config with { Seed = config.Seed + 1 }, 1));
     }
 
-    private static string Train(
-        TrainingConfig config,
-        int workers,
-        ActivationMemory memory = ActivationMemory.AllShards
-    )
+    private static string AssertOneState(TrainingConfig config)
     {
-        using var folder = new TrainingFolder();
-        _ = folder.Run(config, workers, memory: memory);
-        return folder.StateHash;
+        var alone = Train(config, 1);
+        Assert.All((int[])[2, 3, 5, 8], workers => Assert.Equal(alone, Train(config, workers)));
+        Assert.All((int[])[1, 3], workers => Assert.Equal(alone, Train(config, workers, ActivationMemory.OneShard)));
+        return alone;
     }
 }

@@ -30,30 +30,39 @@ public sealed class ImageShapeTests
     public void A_rectangle_gives_one_hash_for_one_and_three_workers(string trial, int height, int width)
     {
         var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 3);
-        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 3).Hash);
+        Assert.Equal(TrainingFolder.Train(config, workers: 1, data: data), Measure(config, data, workers: 3).Hash);
     }
 
     [Theory]
     [Trait("speed", "long")]
     [InlineData("classes", 28, 28)]
     [InlineData("classes", 1023, 9)]
-    [InlineData("classes", 360, 640)]
     [InlineData("pix2pix", 25, 255)]
+    public void Other_shapes_are_measured_and_give_one_hash_for_one_and_two_workers(string trial, int height, int width)
+    {
+        var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 2);
+        Assert.Equal(TrainingFolder.Train(config, workers: 1, data: data), Measure(config, data, workers: 2).Hash);
+    }
+
+    [Theory]
+    [Trait("speed", "long")]
+    [InlineData("classes", 360, 640)]
     [InlineData("pix2pix", 360, 640)]
     [InlineData("BicycleGAN", 96, 48)]
     [InlineData("domains", 60, 100)]
-    public void Other_sizes_give_one_hash_for_one_and_two_workers(string trial, int height, int width)
+    public void Larger_rectangles_give_one_hash_for_one_and_two_workers(string trial, int height, int width)
     {
         var (config, data) = ShapedTrials.Create(trial, new(height, width), shards: 2);
-        Assert.Equal(Train(config, data, workers: 1).Hash, Train(config, data, workers: 2).Hash);
+        Assert.Equal(TrainingFolder.Train(config, 1, data: data), TrainingFolder.Train(config, 2, data: data));
     }
 
     [Fact]
     [Trait("speed", "long")]
     public void The_largest_pairs_train_and_their_picture_is_scaled_down()
     {
-        var (config, data) = ShapedTrials.Create("pix2pix", 1024);
-        var (_, picture) = Train(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
+        var (config, _) = ShapedTrials.Create("pix2pix", 1024);
+        var data = new WavePairs(config.Model.InputChannels, config.Model.Channels, 1024, count: 10);
+        var (_, picture) = Measure(config with { Steps = 1, Model = config.Model with { LatentDim = 0 } }, data, 1);
 
         // A row has the input, the target and a sample, each after a gap of 12 pixels. The rest is for headings, and names such as "example 1".
         Assert.InRange(picture.Width - (3 * (12 + 258)), 0, 130);
@@ -125,9 +134,9 @@ public sealed class ImageShapeTests
     {
         var (plain, data) = ShapedTrials.Create(trial, 24, shards: 2);
         var config = plain with { Augment = true };
-        var hash = Train(config, data, workers: 1).Hash;
-        Assert.Equal(hash, Train(config, data, workers: 2).Hash);
-        Assert.NotEqual(hash, Train(plain, data, workers: 1).Hash);
+        var hash = TrainingFolder.Train(config, workers: 1, data: data);
+        Assert.Equal(hash, TrainingFolder.Train(config, workers: 2, data: data));
+        Assert.NotEqual(hash, TrainingFolder.Train(plain, workers: 1, data: data));
     }
 
     [Fact]
@@ -201,7 +210,8 @@ public sealed class ImageShapeTests
         Assert.Equal(((2 * 20) + 2, 256 * 8), (picture.Height, picture.Width / 256 * 256));
     }
 
-    private static (string Hash, SKSizeI Picture) Train(TrainingConfig config, Dataset data, int workers)
+    /// <summary>Trains a trial, and checks the metrics of its only checkpoint.</summary>
+    private static (string Hash, SKSizeI Picture) Measure(TrainingConfig config, Dataset data, int workers)
     {
         using var folder = new TrainingFolder { Data = data };
         folder.Run(config, workers);

@@ -45,11 +45,28 @@ internal sealed class TrainingFolder : IDisposable
 
     public Patience? Patience { get; init; }
 
+    /// <summary>False to save checkpoints without a picture and sample metrics. Their hundreds of samples cost more than a test's few steps.</summary>
+    public bool IsMeasured { get; init; } = true;
+
     /// <summary>Returns the device of a rank.</summary>
     public Func<int, ComputeDevice> DeviceOf { get; init; } = _ => ComputeDevice.Cpu;
 
     /// <summary>The hub through which the ranks exchange sums. Null creates one for each run.</summary>
     public ExchangeHub? Hub { get; init; }
+
+    /// <summary>Trains a trial without measuring it, and returns the hash of its last state.</summary>
+    /// <param name="data">Null for the synthetic classes.</param>
+    public static string Train(
+        TrainingConfig config,
+        int workers,
+        ActivationMemory memory = ActivationMemory.AllShards,
+        Dataset? data = null
+    )
+    {
+        using var folder = new TrainingFolder { Data = data ?? TestTrials.Modes, IsMeasured = false };
+        folder.Run(config, workers, memory: memory);
+        return folder.StateHash;
+    }
 
     /// <summary>Runs all ranks of a trial to the end, and returns their common outcome.</summary>
     public TrainingOutcome Run(
@@ -117,6 +134,7 @@ internal sealed class TrainingFolder : IDisposable
             CheckpointWritten = Keep,
             StopRequested = () => false,
             Patience = Patience,
+            UnmeasuredUntil = IsMeasured ? 0 : int.MaxValue,
         };
 
     /// <summary>

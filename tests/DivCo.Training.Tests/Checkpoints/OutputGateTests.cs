@@ -25,8 +25,6 @@ public sealed class OutputGateTests
     [Trait("speed", "slow")]
     public async Task A_training_on_a_full_disk_blocks_and_continues_when_there_is_room()
     {
-        using var undisturbed = new TrainingFolder();
-        undisturbed.Run(_config, 1);
         using var mount = new TemporaryFolder();
         using var disk = SmallDisk.Mount(mount, Megabytes);
         using var folder = new TrainingFolder(mount.Path);
@@ -51,7 +49,7 @@ public sealed class OutputGateTests
         await training.WaitAsync(_timeout, Token);
         Assert.Equal([6, 6], steps);
         Assert.Null(output.Blocker);
-        Assert.Equal(undisturbed.StateHash, folder.StateHash);
+        Assert.Equal(TrainingFolder.Train(_config, workers: 1), folder.StateHash);
         Assert.Equal(Enumerable.Range(1, 6), folder.Written.Select(written => written.Manifest.Step));
         Assert.Equal(6, Directory.GetFiles(folder.Samples, "step-*.png").Length);
         Assert.All(folder.Written, written =>
@@ -82,11 +80,9 @@ public sealed class OutputGateTests
 
         // Another run can continue from this replica, as after any failure.
         disk.MakeWritable();
-        using var undisturbed = new TrainingFolder();
-        undisturbed.Run(_config, 1);
         Assert.InRange(replica.Step, 1, 3);
         Ranks.Run(1, communicator => TrainingLoop.Run(folder.Rank(replica, communicator), Token), epoch: 2);
-        Assert.Equal(undisturbed.StateHash, folder.StateHash);
+        Assert.Equal(TrainingFolder.Train(_config, workers: 1), folder.StateHash);
     }
 
     [Fact]

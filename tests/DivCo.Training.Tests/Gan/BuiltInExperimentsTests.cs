@@ -23,7 +23,7 @@ public sealed class BuiltInExperimentsTests(ITestOutputHelper output)
     )
     {
         var config = OutlierImages.Config with { Steps = 3, CheckpointEvery = 3, DiscriminatorUpdates = batches };
-        using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition) };
+        using var folder = new TrainingFolder { Data = new OutlierImages(isInCondition), IsMeasured = false };
         folder.Run(config with { Model = config.Model with { Norm = norm } }, workers: 2);
 
         var skip = folder.Skips[0];

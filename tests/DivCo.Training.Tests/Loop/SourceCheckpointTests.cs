@@ -19,7 +19,7 @@ public sealed class SourceCheckpointTests : IDisposable
         Steps = 1,
     };
 
-    private readonly TrainingFolder _parent = new();
+    private readonly TrainingFolder _parent = new() { IsMeasured = false };
 
     public void Dispose() => _parent.Dispose();
 
@@ -36,7 +36,7 @@ public sealed class SourceCheckpointTests : IDisposable
             "unpaired" => (UnpairedTrials.Config(1, 1), UnpairedTrials.Waves),
             _ => (_config with { Optimizer = _config.Optimizer with { EmaDecay = 0.9 } }, (Dataset)TestTrials.Modes),
         };
-        using var parent = new TrainingFolder { Data = data };
+        using var parent = new TrainingFolder { Data = data, IsMeasured = false };
         using var trained = parent.Replica(config with { Steps = 1 });
         Ranks.Run(1, communicator => TrainingLoop.Run(parent.Rank(trained, communicator), default));
 
@@ -190,7 +190,7 @@ public sealed class SourceCheckpointTests : IDisposable
         using var whole = Start(source, config with { Steps = 3002 }, TestTrials.Modes, out _);
         foreach (var replica in new[] { loaded, whole })
         {
-            using var own = new TrainingFolder();
+            using var own = new TrainingFolder { IsMeasured = false };
             Ranks.Run(1, communicator => TrainingLoop.Run(own.Rank(replica, communicator), default));
         }
 

@@ -6,7 +6,11 @@ namespace DivCo.Training.Tests.Offline;
 /// <summary>Steps of a built-in trial that skips updates in each of its two epochs, and has saved every step.</summary>
 public sealed class RecomputationTests : IDisposable
 {
-    private readonly TrainingFolder _trial = new() { Data = new OutlierImages(isInCondition: true) };
+    private readonly TrainingFolder _trial = new()
+    {
+        Data = new OutlierImages(isInCondition: true),
+        IsMeasured = false,
+    };
     private readonly TrainingFolder _cache = new();
     private readonly List<string> _differences = [];
 

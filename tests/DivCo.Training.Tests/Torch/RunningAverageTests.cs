@@ -16,7 +16,7 @@ public sealed class RunningAverageTests
     [Trait("speed", "slow")]
     public void It_averages_the_weights_after_each_step_and_does_not_change_the_training()
     {
-        using var plain = new TrainingFolder();
+        using var plain = new TrainingFolder { IsMeasured = false };
         _ = plain.Run(_plain, workers: 1);
         using var averaged = new TrainingFolder();
         _ = averaged.Run(_averaged, workers: 2);
@@ -52,9 +52,9 @@ public sealed class RunningAverageTests
     [Trait("speed", "slow")]
     public void Its_bits_are_the_same_for_any_number_of_workers_and_after_a_resume()
     {
-        using var alone = new TrainingFolder();
+        using var alone = new TrainingFolder { IsMeasured = false };
         _ = alone.Run(_averaged, workers: 1);
-        using var resumed = new TrainingFolder();
+        using var resumed = new TrainingFolder { IsMeasured = false };
         _ = resumed.Run(_averaged with { Steps = 2 }, workers: 3);
         _ = resumed.Run(_averaged, workers: 2, resumeFrom: resumed.Written[^1].Name);
         Assert.Equal(alone.FileHash("weights.safetensors"), resumed.FileHash("weights.safetensors"));

@@ -39,7 +39,7 @@ public sealed class SkippedUpdateTests
         Assert.Equal(trial.Hashes[trial.Updates], trial.Replicas[2].Sha256());
 
         var checkpoint = trial.Folder.Written.First(written => written.Manifest.Step == badStep);
-        using var resumed = new TrainingFolder { Data = trial.Folder.Data };
+        using var resumed = new TrainingFolder { Data = trial.Folder.Data, IsMeasured = false };
         resumed.Run(config, workers: 2, resumeFrom: checkpoint.Path);
         Assert.Equal(trial.Folder.StateHash, resumed.StateHash);
     }

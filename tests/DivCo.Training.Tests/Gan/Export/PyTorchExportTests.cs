@@ -23,7 +23,7 @@ public sealed class PyTorchExportTests
     public void PyTorch_makes_the_same_images_from_classes(Norm norm)
     {
         TestPython.Require("torch");
-        using var folder = new TrainingFolder();
+        using var folder = new TrainingFolder { IsMeasured = false };
         var config = TestTrials.Config(norm: norm) with { Steps = 3, CheckpointEvery = 3 };
         folder.Run(config, workers: 1);
         using var export = new TemporaryFolder();

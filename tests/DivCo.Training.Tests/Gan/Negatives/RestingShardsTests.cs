@@ -20,13 +20,7 @@ public sealed class RestingShardsTests
             "unpaired" => (UnpairedTrials.Config(1, 2), UnpairedTrials.Waves),
             _ => (TestTrials.Config(1, 2, Sweeps.Settings.Norm.Instance), (Dataset)TestTrials.Modes),
         };
-        Assert.Equal(Train(workers: 1), Train(workers: 2));
-
-        string Train(int workers)
-        {
-            using var folder = new TrainingFolder { Data = data };
-            folder.Run(config with { BatchSize = 1, Negatives = 2, ContrastEvery = 2, Steps = 3 }, workers);
-            return folder.StateHash;
-        }
+        config = config with { BatchSize = 1, Negatives = 2, ContrastEvery = 2, Steps = 3 };
+        Assert.Equal(TrainingFolder.Train(config, 1, data: data), TrainingFolder.Train(config, 2, data: data));
     }
 }

@@ -27,7 +27,7 @@ public sealed class OwnTrainingTests
         string generator,
         string discriminator,
         string fields
-    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
+    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields), measuresAlone: true);
 
     [Theory]
     [InlineData("Painter", "Judge", "")]
@@ -44,7 +44,7 @@ public sealed class OwnTrainingTests
         string? generator,
         string? discriminator,
         string fields
-    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields));
+    ) => AssertOneHash(OwnTrials.Config(generator, discriminator, fields), measuresAlone: false);
 
     [Theory]
     [InlineData("Painter", "Judge")]
@@ -52,10 +52,10 @@ public sealed class OwnTrainingTests
     [Trait("speed", "long")]
     public void Garbage_collections_change_no_bit(string generator, string discriminator)
     {
-        var config = OwnTrials.Config(generator, discriminator, """ "steps": 10 """);
+        var config = OwnTrials.Config(generator, discriminator, """ "checkpoint": {"every": 4} """);
         var expected = Train(config, workers: 1);
         using var collections = new ForcedCollections(generation: 0);
-        Assert.Equal(expected, Train(config, workers: 2));
+        Assert.Equal(expected, Train(config, workers: 2, isMeasured: true));
     }
 
     [Fact]
@@ -106,22 +106,24 @@ public sealed class OwnTrainingTests
     private static string Train(
         TrainingConfig config,
         int workers,
-        ActivationMemory memory = ActivationMemory.AllShards
+        ActivationMemory memory = ActivationMemory.AllShards,
+        bool isMeasured = false
     )
     {
-        using var folder = new TrainingFolder { Data = OwnTrials.DataOf(config) };
+        using var folder = new TrainingFolder { Data = OwnTrials.DataOf(config), IsMeasured = isMeasured };
         folder.Run(config, workers, memory: memory);
         Assert.Empty(folder.Skips);
         return folder.StateHash;
     }
 
-    private static void AssertOneHash(TrainingConfig config)
+    /// <param name="measuresAlone">True to make samples on a single worker too. It makes them in the background, while the modules train.</param>
+    private static void AssertOneHash(TrainingConfig config, bool measuresAlone)
     {
-        using var folder = new TrainingFolder { Data = OwnTrials.DataOf(config) };
+        using var folder = new TrainingFolder { Data = OwnTrials.DataOf(config), IsMeasured = measuresAlone };
         folder.Run(config, workers: 1);
         var expected = folder.StateHash;
         Assert.Equal(expected, Train(config, workers: 2, ActivationMemory.OneShard));
-        Assert.Equal(expected, Train(config, workers: 3));
+        Assert.Equal(expected, Train(config, workers: 3, isMeasured: true));
         Assert.NotEqual(expected, Train(config with { Seed = 8 }, workers: 1));
 
         Directory.Delete(folder.Written[^1].Path, recursive: true);

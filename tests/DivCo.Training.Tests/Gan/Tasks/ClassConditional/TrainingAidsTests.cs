@@ -1,5 +1,6 @@
 using DivCo.Engine.Training;
 using DivCo.Sweeps.Settings;
+using static DivCo.Training.Tests.TrainingFolder;
 
 namespace DivCo.Training.Tests.Gan.ClassConditional;
 
@@ -23,39 +24,36 @@ public sealed class TrainingAidsTests
         ["three updates"] = _plain with { DiscriminatorUpdates = 3 },
         ["augment"] = _plain with { Augment = true },
         ["augment, and contrast on a part"] = _plain with { Augment = true, ContrastEvery = 2 },
-        ["all"] = _plain with
+    };
+
+    /// <summary>Only one run makes samples between its steps, so these change no spectral norm.</summary>
+    [Fact]
+    public void All_aids_together_give_the_same_state_for_any_number_of_workers()
+    {
+        var config = _plain with
         {
             Optimizers = TestTrials.TwoOptimizers,
             R1 = 1,
             Model = _plain.Model with { SpectralNorm = true, Norm = Norm.Batch },
             DiscriminatorUpdates = 2,
             Augment = true,
-        },
-    };
-
-    [Fact]
-    public void All_aids_together_give_the_same_state_for_any_number_of_workers() =>
-        The_state_is_bitwise_the_same_for_any_number_of_workers("all");
+        };
+        using var measured = new TrainingFolder();
+        measured.Run(config with { CheckpointEvery = 1 }, workers: 2);
+        Assert.Equal(measured.StateHash, AssertOneNewState(config));
+    }
 
     [Theory]
     [MemberData(nameof(Aids))]
     [Trait("speed", "long")]
-    public void The_state_is_bitwise_the_same_for_any_number_of_workers(string aid)
-    {
-        var alone = Train(_aids[aid], 1);
-        Assert.NotEqual(Train(_plain, 1), alone);
-        Assert.Equal(alone, Train(_aids[aid], 5));
-        Assert.Equal(alone, Train(_aids[aid], 3, ActivationMemory.OneShard));
-    }
+    public void The_state_is_bitwise_the_same_for_any_number_of_workers(string aid) => AssertOneNewState(_aids[aid]);
 
-    private static string Train(
-        TrainingConfig config,
-        int workers,
-        ActivationMemory memory = ActivationMemory.AllShards
-    )
+    private static string AssertOneNewState(TrainingConfig config)
     {
-        using var folder = new TrainingFolder();
-        _ = folder.Run(config, workers, memory: memory);
-        return folder.StateHash;
+        var alone = Train(config, 1);
+        Assert.NotEqual(Train(_plain, 1), alone);
+        Assert.Equal(alone, Train(config, 5));
+        Assert.Equal(alone, Train(config, 3, ActivationMemory.OneShard));
+        return alone;
     }
 }

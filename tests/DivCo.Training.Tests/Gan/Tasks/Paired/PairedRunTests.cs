@@ -22,12 +22,15 @@ public sealed class PairedRunTests(ITestOutputHelper output)
             { nameof(Terms.DivCo), NetworkArchitecture.Pix2Pix },
         };
 
+    /// <summary>Only the first run makes samples between its steps, so these leave no trace either.</summary>
     [Fact]
-    public void One_trial_has_the_same_state_for_any_number_of_workers() =>
-        The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
-            nameof(Terms.DivCo),
-            NetworkArchitecture.BicycleGan
-        );
+    public void One_trial_has_the_same_state_for_any_number_of_workers()
+    {
+        var config = PairedTrials.Config(2, 2) with { Steps = 3 };
+        using var measured = new TrainingFolder { Data = PairedTrials.Waves };
+        measured.Run(config, workers: 2);
+        Assert.Equal(measured.StateHash, AssertOneState(config));
+    }
 
     [Theory]
     [MemberData(nameof(Trials))]
@@ -35,20 +38,13 @@ public sealed class PairedRunTests(ITestOutputHelper output)
     public void The_state_is_bitwise_the_same_for_any_number_of_workers_and_at_the_memory_of_one_shard(
         string terms,
         NetworkArchitecture architecture
-    )
-    {
-        var config = PairedTrials.Config(2, 2).With(architecture).With(Terms.Named(terms)) with { Steps = 3 };
-        var alone = Train(config, 1, ActivationMemory.AllShards);
-        Assert.Equal(alone, Train(config, 3, ActivationMemory.AllShards));
-        Assert.Equal(alone, Train(config, 1, ActivationMemory.OneShard));
-        Assert.Equal(alone, Train(config, 3, ActivationMemory.OneShard));
-    }
+    ) => AssertOneState(PairedTrials.Config(2, 2).With(architecture).With(Terms.Named(terms)) with { Steps = 3 });
 
     [Fact]
     public void A_stopped_training_goes_on_to_the_same_state()
     {
         var config = PairedTrials.Config(2, 2) with { Steps = 4 };
-        using var folder = new TrainingFolder { Data = PairedTrials.Waves };
+        using var folder = new TrainingFolder { Data = PairedTrials.Waves, IsMeasured = false };
         folder.Run(config with { Steps = 2 }, 1);
         folder.Run(config, 2, resumeFrom: folder.Written[^1].Path);
         Assert.Equal(Train(config, 1, ActivationMemory.AllShards), folder.StateHash);
@@ -84,10 +80,15 @@ public sealed class PairedRunTests(ITestOutputHelper output)
         Assert.True(folder.Written[^1].Metrics["diversity"] >= 0);
     }
 
-    private static string Train(TrainingConfig config, int workers, ActivationMemory memory)
+    private static string AssertOneState(TrainingConfig config)
     {
-        using var folder = new TrainingFolder { Data = PairedTrials.Waves };
-        folder.Run(config, workers, memory: memory);
-        return folder.StateHash;
+        var alone = Train(config, 1, ActivationMemory.AllShards);
+        Assert.Equal(alone, Train(config, 3, ActivationMemory.AllShards));
+        Assert.Equal(alone, Train(config, 1, ActivationMemory.OneShard));
+        Assert.Equal(alone, Train(config, 3, ActivationMemory.OneShard));
+        return alone;
     }
+
+    private static string Train(TrainingConfig config, int workers, ActivationMemory memory) =>
+        TrainingFolder.Train(config, workers, memory, PairedTrials.Waves);
 }

@@ -3,11 +3,11 @@ using DivCo.Images;
 
 namespace DivCo.Training.Tests.Gan.Paired;
 
-/// <summary>Forty pairs of images made of waves, in memory, with any number of channels. The default size is 32 x 32.</summary>
-internal sealed class WavePairs(int inputChannels, int channels, ImageSize? size = null)
+/// <summary>Pairs of images made of waves, in memory, with any number of channels. The default size is 32 x 32.</summary>
+internal sealed class WavePairs(int inputChannels, int channels, ImageSize? size = null, int count = 40)
     : ImagePairs("waves", channels, size ?? 32, "waves")
 {
-    public override int Count => 40;
+    public override int Count => count;
 
     public override int InputChannels => inputChannels;
 

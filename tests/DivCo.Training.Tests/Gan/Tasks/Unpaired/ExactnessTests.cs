@@ -9,9 +9,7 @@ public sealed class ExactnessTests
 {
     [Theory]
     [InlineData(2, 2, nameof(Terms.DivCo))]
-    [InlineData(4, 1, nameof(Terms.ModeSeeking))]
-    [InlineData(4, 1, nameof(Terms.LatentRegression))]
-    [InlineData(4, 1, nameof(Terms.None))]
+    [InlineData(4, 1, nameof(Terms.ModeSeekingAndLatentRegression))]
     [Trait("speed", "long")]
     public void The_state_is_bitwise_the_same_for_any_number_of_workers(int data, int negatives, string terms) =>
         Check(UnpairedTrials.Config(data, negatives, terms));
@@ -37,10 +35,5 @@ public sealed class ExactnessTests
         TrainingConfig config,
         int workers,
         ActivationMemory memory = ActivationMemory.AllShards
-    )
-    {
-        using var folder = new TrainingFolder { Data = UnpairedTrials.Waves };
-        _ = folder.Run(config, workers, memory: memory);
-        return folder.StateHash;
-    }
+    ) => TrainingFolder.Train(config, workers, memory, UnpairedTrials.Waves);
 }

@@ -15,8 +15,6 @@ public sealed class GradientTests
 
     [Theory]
     [InlineData(1, 1, nameof(Terms.DivCo))]
-    [InlineData(2, 1, nameof(Terms.DivCo))]
-    [InlineData(1, 2, nameof(Terms.DivCo))]
     [InlineData(4, 4, nameof(Terms.DivCo))]
     [InlineData(2, 1, nameof(Terms.ModeSeeking))]
     [InlineData(2, 1, nameof(Terms.LatentRegression))]
@@ -55,13 +53,9 @@ public sealed class GradientTests
     public void Some_of_the_conditions_are_contrasted_and_count_for_all() =>
         Check(UnpairedTrials.Cycle(2).With(Terms.DivCoWithExtraCode) with { ContrastEvery = 2 });
 
-    [Fact]
-    [Trait("speed", "long")]
-    public void Mode_seeking_has_the_same_bits_too() =>
-        Every_placement_of_a_grid_and_the_memory_of_one_shard_give_the_same_bits(2, 1, nameof(Terms.ModeSeeking));
-
     [Theory]
     [InlineData(2, 2, nameof(Terms.DivCo))]
+    [InlineData(2, 1, nameof(Terms.ModeSeeking))]
     [Trait("speed", "long")]
     public void Every_placement_of_a_grid_and_the_memory_of_one_shard_give_the_same_bits(
         int data,

@@ -15,28 +15,19 @@ public sealed class UnpairedRunTests(ITestOutputHelper output)
     {
         var config = UnpairedTrials.Config(2, 2) with { Steps = 4 };
         using var whole = new TrainingFolder { Data = UnpairedTrials.Waves };
-        whole.Run(config, 1);
-        using var folder = new TrainingFolder { Data = UnpairedTrials.Waves };
+        whole.Run(config, 2);
+        using var folder = new TrainingFolder { Data = UnpairedTrials.Waves, IsMeasured = false };
         folder.Run(config with { Steps = 2 }, 1);
         folder.Run(config, 2, resumeFrom: folder.Written[^1].Path);
         Assert.Equal(whole.StateHash, folder.StateHash);
     }
 
-    [Fact]
-    [Trait("speed", "long")]
-    public void On_sneakers_and_boots_the_cycle_loss_falls() =>
-        CheckThatCycleLossFalls(nameof(Terms.DivCo), Reconstruction.CrossCycle);
-
     [Theory]
-    [InlineData(nameof(Terms.ModeSeeking), Reconstruction.CrossCycle)]
-    [InlineData(nameof(Terms.LatentRegression), Reconstruction.CrossCycle)]
-    [InlineData(nameof(Terms.None), Reconstruction.CrossCycle)]
+    [InlineData(nameof(Terms.DivCo), Reconstruction.CrossCycle)]
+    [InlineData(nameof(Terms.ModeSeekingAndLatentRegression), Reconstruction.CrossCycle)]
     [InlineData(nameof(Terms.DivCo), Reconstruction.Cycle)]
     [Trait("speed", "long")]
-    public void The_cycle_loss_also_falls_with_other_settings(string terms, Reconstruction reconstruction) =>
-        CheckThatCycleLossFalls(terms, reconstruction);
-
-    private void CheckThatCycleLossFalls(string terms, Reconstruction reconstruction)
+    public void On_sneakers_and_boots_the_cycle_loss_falls(string terms, Reconstruction reconstruction)
     {
         var shoes = DatasetCatalog.Open("sneakers-to-boots", Split.Train, 32, 1, DataRoot.OfFashionMnist());
         var trial =
