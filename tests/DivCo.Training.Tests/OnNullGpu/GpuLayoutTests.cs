@@ -13,7 +13,7 @@ public sealed class GpuLayoutTests : NullGpuTest
     public async Task Five_GPUs_in_two_processes_give_the_results_of_one()
     {
         var trial = GpuTrial.Create("classes", dataShards: 3, negativeShards: 2);
-        Assert.Equal(await TrainAlone(trial), await trial.Train(Gpu, 2, 3));
+        Assert.Equal(await TrainAlone(trial), await (trial with { IsMeasured = true }).Train(Gpu, 2, 3));
     }
 
     /// <summary>Each run has new threads, but autograd keeps its thread for a GPU. That must not change the penalty's bits.</summary>
@@ -27,6 +27,12 @@ public sealed class GpuLayoutTests : NullGpuTest
     public async Task One_to_eight_GPUs_in_one_and_two_processes_give_the_same_results(string name)
     {
         var trial = GpuTrial.Create(name, dataShards: name == "classes" ? 4 : 2, negativeShards: 2);
+        if (name is "paired" or "unpaired")
+        {
+            // These steps have thousands of kernels, and two of them show both kinds.
+            trial = trial with { Config = trial.Config with { Steps = 2 } };
+        }
+
         var expected = await TrainAlone(trial);
         List<int[]> layouts =
         [
@@ -57,7 +63,7 @@ public sealed class GpuLayoutTests : NullGpuTest
     {
         var trial = GpuTrial.Create("classes", dataShards: 2);
         var config = trial.Config with { ContrastEvery = 1 };
-        using var folder = new TrainingFolder { DeviceOf = Gpu };
+        using var folder = new TrainingFolder { DeviceOf = Gpu, IsMeasured = false };
         using var survivor = new BuiltInReplica(config, trial.Data, Gpu(0));
         using var lost = new BuiltInReplica(config, trial.Data, Gpu(1));
         var hub = new ExchangeHub

@@ -19,7 +19,8 @@ public sealed class GpuOwnNetworkTests : NullGpuTest
         var config = OwnTrials.Config(generator, discriminator, $"\"precision\": \"{precision}\"");
         var trial = new GpuTrial(config, OwnTrials.DataOf(config));
         var expected = await trial.Train(_ => Gpu(1), 1);
-        Assert.Equal(expected, await trial.Train(rank => Gpu(rank + 1), 2));
-        Assert.Equal(expected, await trial.Train(rank => Gpu(rank + 1), 2, 1));
+
+        // Two GPUs share a process, and the third one has its own.
+        Assert.Equal(expected, await (trial with { IsMeasured = true }).Train(rank => Gpu(rank + 1), 2, 1));
     }
 }

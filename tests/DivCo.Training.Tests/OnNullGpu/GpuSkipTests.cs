@@ -13,7 +13,12 @@ public sealed class GpuSkipTests : NullGpuTest
     [Fact]
     public void A_step_whose_updates_are_skipped_changes_no_bit_and_the_average_goes_on()
     {
-        using var folder = new TrainingFolder { Data = _images, DeviceOf = Gpu };
+        using var folder = new TrainingFolder
+        {
+            Data = _images,
+            DeviceOf = Gpu,
+            IsMeasured = false,
+        };
         folder.Run(OutlierImages.Config, workers: 1);
         SkippedUpdateTests.AssertOnlyBadStepsChangeNothing(folder);
         Assert.Equal([$"example {OutlierImages.BadRow}"], folder.Skips[0].BadRows);

@@ -46,7 +46,7 @@ public sealed class GpuTrainingTests : NullGpuTest
 
         // Don't use the first GPU, where whatever forgets its device would land.
         var before = Counters(0);
-        var actual = Train(config, data, _ => Gpu(1));
+        var actual = Train(config, data, _ => Gpu(1), isMeasured: true);
         Assert.Equal(0, (Counters(0) - before).Launches);
 
         // In bf16, CUDA's autocast chooses other types than the CPU's. A null GPU computes tf32 as float32.
@@ -69,13 +69,11 @@ public sealed class GpuTrainingTests : NullGpuTest
         Assert.Equal(0, PrecisionScope.ReadsWhileHeld);
     }
 
+    /// <summary>A null GPU computes tf32 as float32, so a network needs only one of the two.</summary>
     [Theory]
-    [InlineData("pix2pix", Precision.Float32)]
     [InlineData("pix2pix", Precision.Bf16)]
-    [InlineData("BicycleGAN", Precision.Tf32)]
-    [InlineData("cross cycle", Precision.Tf32)]
     [InlineData("cross cycle", Precision.Bf16)]
-    [InlineData("cycle", Precision.Float32)]
+    [InlineData("cycle", Precision.Tf32)]
     [Trait("speed", "long")]
     public void A_translation_equals_that_of_a_CPU_in_the_other_precisions(string trial, Precision precision) =>
         A_trial_has_the_losses_and_gradients_of_a_CPU(trial, precision);
@@ -96,7 +94,7 @@ public sealed class GpuTrainingTests : NullGpuTest
         Assert.All(expected.Losses, loss =>
             Assert.Equal(loss.Value, actual.Losses[loss.Key], 1e-5 * Math.Max(1, Math.Abs(loss.Value)))
         );
-        AssertOneHash(config, data, 2);
+        Assert.Equal(actual.StateHash, Train(config, data, Gpu, workers: 2, isMeasured: true).StateHash);
     }
 
     [Fact]
@@ -113,15 +111,16 @@ public sealed class GpuTrainingTests : NullGpuTest
         AssertOneHash(config, data, 2);
     }
 
+    /// <summary>The rectangles cover two GPUs for each task, and <see cref="GpuLayoutTests"/> three.</summary>
     [Theory]
     [InlineData("batch norm", Precision.Bf16)]
     [InlineData("BicycleGAN", Precision.Float32)]
     [InlineData("cross cycle", Precision.Float32)]
     [Trait("speed", "long")]
-    public void One_two_three_and_eight_GPUs_give_one_hash_for_every_task(string trial, Precision precision)
+    public void One_and_eight_GPUs_give_one_hash_for_every_task(string trial, Precision precision)
     {
         var (config, data) = Trial(trial, dataShards: 4);
-        AssertOneHash(config with { BatchSize = 8, NegativeShards = 2, Precision = precision }, data, 2, 3, 8);
+        AssertOneHash(config with { BatchSize = 4, NegativeShards = 2, Precision = precision }, data, 8);
     }
 
     /// <summary>With a scripted kill, the sums go through the host, as between processes.</summary>
@@ -193,7 +192,8 @@ public sealed class GpuTrainingTests : NullGpuTest
         Dataset data,
         Func<int, ComputeDevice> deviceOf,
         int workers = 1,
-        ExchangeHub? hub = null
+        ExchangeHub? hub = null,
+        bool isMeasured = false
     )
     {
         using var folder = new TrainingFolder
@@ -201,6 +201,7 @@ public sealed class GpuTrainingTests : NullGpuTest
             Data = data,
             DeviceOf = deviceOf,
             Hub = hub,
+            IsMeasured = isMeasured,
         };
         folder.Run(config with { Steps = 2, CheckpointEvery = 2, ReportEvery = 1 }, workers);
         using var file = File.OpenRead(Path.Combine(folder.Written[^1].Path, CheckpointReader.OptimizerFile));

@@ -16,6 +16,9 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
 {
     public ActivationMemory Memory { get; init; }
 
+    /// <summary>True to give the checkpoints their samples.</summary>
+    public bool IsMeasured { get; init; }
+
     /// <summary>Returns a trial with a falling learning rate and a running average.</summary>
     public static GpuTrial Create(string name, int dataShards = 1, int negativeShards = 1)
     {
@@ -97,7 +100,7 @@ internal sealed record GpuTrial(TrainingConfig Config, Dataset Data)
     /// <inheritdoc cref="RunRanks"/>
     public async Task<string[]> Train(Func<int, ComputeDevice> deviceOf, params int[] processes)
     {
-        using var folder = new TrainingFolder();
+        using var folder = new TrainingFolder { IsMeasured = IsMeasured };
         var hashes = await RunRanks(processes, communicator =>
         {
             using var replica = new BuiltInReplica(Config, Data, deviceOf(communicator.Rank));

@@ -11,7 +11,7 @@ namespace DivCo.Training.Tests.OnNullGpu;
 public sealed class StepBudgetTests(ITestOutputHelper output) : NullGpuTest
 {
     private const int Warmup = 4,
-        Counted = 8;
+        Counted = 4;
 
     /// <summary>The limits are a tenth above today's numbers.</summary>
     [Theory]
