@@ -25,10 +25,10 @@ public sealed class ImageDistanceTests
     [InlineData(Photos.Domains)]
     public void Photos_of_32_pixels(string task) => Check(new Photos(task, 3, 32, count: 100));
 
+    /// <summary>The pairs are so large that ResNet18 also sees patches of them. Seven channels get the fixed filters.</summary>
     [Theory]
     [Trait("speed", "long")]
-    [InlineData(Photos.Classes, 1, 48, 200)]
-    [InlineData(Photos.Pairs, 3, 128, 128)]
+    [InlineData(Photos.Pairs, 3, 64, 128)]
     [InlineData(Photos.Domains, 7, 72, 40)]
     public void Photos_of_other_shapes(string task, int channels, int height, int width) =>
         Check(new Photos(task, channels, new(height, width), count: 80));

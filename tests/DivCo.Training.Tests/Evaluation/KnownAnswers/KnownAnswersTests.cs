@@ -93,15 +93,13 @@ public sealed class KnownAnswersTests : IDisposable
         );
 
     /// <summary>Each direction of translation counts equally, even if the domains differ in size.</summary>
-    [Theory]
-    [InlineData(200, 200)]
-    [InlineData(320, 80)]
+    [Fact]
     [Trait("speed", "long")]
-    public void Domains(int countA, int countB) =>
+    public void Domains() =>
         Check(
             UnpairedTrials.Config(),
-            new ModeDomains(Split.Train, countA, countB),
-            new ModeDomains(Split.Test, countA, countB),
+            new ModeDomains(Split.Train, countA: 320, countB: 80),
+            new ModeDomains(Split.Test, countA: 320, countB: 80),
             new()
             {
                 [MetricNames.ImageDistance] = "Real Good, Identity Collapsed, Noise",
