@@ -10,6 +10,7 @@ internal sealed record Divco(int Code, string Out, string Error)
         var output = new StringWriter();
         var error = new StringWriter();
         var terminal = new Terminal(TextWriter.Synchronized(output), TextWriter.Synchronized(error), live: false);
+        EarlierCommands.Forget();
         var code = await CommandTree.RunAsync(args, terminal, cancel);
         return new((int)code, output.ToString(), error.ToString());
     }

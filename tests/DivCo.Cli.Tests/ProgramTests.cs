@@ -102,7 +102,7 @@ public sealed class ProgramTests : IDisposable
             ["OTEL_EXPORTER_OTLP_ENDPOINT"] = $"http://{collector.LocalEndpoint}",
             ["OTEL_EXPORTER_OTLP_PROTOCOL"] = "http/protobuf",
             ["OTEL_EXPORTER_OTLP_TIMEOUT"] = "5000",
-            ["http_proxy"] = "http://127.0.0.1:9",
+            ["http_proxy"] = $"http://127.0.0.1:{FreePorts.Take()}",
             ["no_proxy"] = "example.org",
         };
         await RunAsync(AppContext.BaseDirectory, variables, "schema");

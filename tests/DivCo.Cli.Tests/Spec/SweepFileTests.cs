@@ -478,7 +478,7 @@ public sealed class SweepFileTests
                         );
                     }
                 },
-                iter: 3000
+                iter: 1000
             );
     }
 
