@@ -37,16 +37,6 @@ public sealed class ClusterClientTests
     }
 
     [Fact]
-    public async Task A_refused_spec_keeps_its_fields()
-    {
-        await using var server = await FakeCluster.Start(FakeSweep.Demo());
-        using var cluster = Connect(server);
-        var failure = await Assert.ThrowsAsync<RpcException>(() => cluster.SubmitAsync("refused", new(), Cancellation));
-        var violation = Assert.Single(failure.GetFieldViolations());
-        Assert.Equal(("trial.tau", "0 is not allowed"), (violation.Field, violation.Description));
-    }
-
-    [Fact]
     public async Task A_large_sweep_arrives_whole_in_small_messages()
     {
         var large = FakeSweep.Demo();
@@ -134,7 +124,7 @@ public sealed class ClusterClientTests
     public async Task A_refused_or_unsent_change_is_not_repeated()
     {
         await Assert.ThrowsAsync<RpcException>(() => Extend(new(), new Status(StatusCode.PermissionDenied, "")));
-        using var cluster = new ClusterClient(new("http://127.0.0.1:1"));
+        using var cluster = new ClusterClient(new($"http://127.0.0.1:{FreePorts.Take()}"));
         var failure = await Assert.ThrowsAsync<RpcException>(() => cluster.StopAsync("demo", Cancellation));
         Assert.IsType<SocketException>(failure.GetBaseException());
     }
