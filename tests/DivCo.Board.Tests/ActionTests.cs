@@ -48,10 +48,13 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_sweep_gets_more_trials_from_its_page()
+    public async Task A_sweep_gets_more_trials_from_its_page_after_a_refused_number()
     {
         await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
         await page.Page.Locator("button.act", new() { HasTextString = "Extend" }).ClickAsync();
+        await page.Page.Locator("#extend-trials").FillAsync("100000");
+        await page.Page.Locator("#extend button[type=submit]").ClickAsync();
+        await page.Page.Locator("#extend .refusal", new() { HasTextString = "out of range" }).WaitForAsync();
         await page.Page.Locator("#extend-trials").FillAsync("42");
 
         // An update of the page must not discard what a user is typing.
@@ -65,21 +68,6 @@ public sealed class ActionTests(Chromium browser) : IAsyncLifetime
         await page.Page.Locator("#extend button[type=submit]").ClickAsync();
         await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
         Assert.Equal(42, _cluster.Find("tau").Spec.Limits.MaxTrials);
-    }
-
-    [Fact]
-    public async Task A_person_can_correct_a_refused_request()
-    {
-        await using var page = await browser.Open($"{await _sessions.AddressFor("s")}&to=sweeps/tau", board: Address);
-        await page.Page.Locator("button.act", new() { HasTextString = "Extend" }).ClickAsync();
-        await page.Page.Locator("#extend-trials").FillAsync("100000");
-        await page.Page.Locator("#extend button[type=submit]").ClickAsync();
-        await page.Page.Locator("#extend .refusal", new() { HasTextString = "out of range" }).WaitForAsync();
-
-        await page.Page.Locator("#extend-trials").FillAsync("14");
-        await page.Page.Locator("#extend button[type=submit]").ClickAsync();
-        await page.Page.Locator("#extend").WaitForAsync(new() { State = WaitForSelectorState.Hidden });
-        Assert.Equal(14, _cluster.Find("tau").Spec.Limits.MaxTrials);
     }
 
     [Fact]

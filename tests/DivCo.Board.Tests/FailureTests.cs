@@ -152,13 +152,15 @@ public sealed class FailureTests(Chromium browser) : BoardInBrowser(browser)
         await Expect(page.Page.Locator("#facts .reason")).ToHaveTextAsync("reached limits.max_hours (1)");
     }
 
-    [Theory]
-    [InlineData("no/such/page", "no/such/page")]
-    [InlineData("compare?trials=first/0,first-1", "first-1")]
-    [InlineData("sweeps/first/0/samples/251", "step 251")]
-    public async Task A_wrong_address_gets_a_page_that_names_the_mistake(string path, string named)
+    [Fact]
+    public async Task A_wrong_address_gets_a_page_that_names_the_mistake()
     {
-        await using var page = await Open(path);
-        await Expect(page.Page.Locator(".message")).ToContainTextAsync(named);
+        await using var page = await Open("no/such/page");
+        var message = page.Page.Locator(".message");
+        await Expect(message).ToContainTextAsync("no/such/page");
+        await page.Go($"{Address}/compare?trials=first/0,first-1");
+        await Expect(message).ToContainTextAsync("first-1");
+        await page.Go($"{Address}/sweeps/first/0/samples/251");
+        await Expect(message).ToContainTextAsync("step 251");
     }
 }

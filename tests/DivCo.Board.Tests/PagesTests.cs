@@ -12,8 +12,11 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("sweeps/fashion-tau/4")]
     [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
     [InlineData("devices")]
-    public Task A_page_fits_the_screen_is_accessible_and_has_no_errors(string path) =>
-        AssertFaultless(path, 1280, ColorScheme.Light);
+    public async Task A_page_fits_the_screen_is_accessible_and_has_no_errors(string path)
+    {
+        await using var page = await Open(path);
+        await AssertFaultless(page, 1280, ColorScheme.Light);
+    }
 
     [Theory]
     [InlineData("")]
@@ -22,7 +25,11 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [InlineData("compare?trials=fashion-tau/4,fashion-tau/7,first/0")]
     [InlineData("devices")]
     [Trait("speed", "long")]
-    public Task A_page_also_works_on_a_phone_in_dark_mode(string path) => AssertFaultless(path, 360, ColorScheme.Dark);
+    public async Task A_page_also_works_on_a_phone_in_dark_mode(string path)
+    {
+        await using var page = await Open(path);
+        await AssertFaultless(page, 360, ColorScheme.Dark);
+    }
 
     [Theory]
     [InlineData("sweeps/fashion-tau/5")]
@@ -35,8 +42,9 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
     [Trait("speed", "long")]
     public async Task The_other_pages_fit_the_screen_are_accessible_and_have_no_errors(string path)
     {
-        await A_page_fits_the_screen_is_accessible_and_has_no_errors(path);
-        await A_page_also_works_on_a_phone_in_dark_mode(path);
+        await using var page = await Open(path);
+        await AssertFaultless(page, 1280, ColorScheme.Light);
+        await AssertFaultless(page, 360, ColorScheme.Dark);
     }
 
     [Fact]
@@ -128,19 +136,20 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         await Assertions.Expect(page.Page.Locator("#table tbody a")).ToHaveTextAsync(byValue);
     }
 
-    [Theory]
-    [InlineData("sweeps/distance")]
-    [InlineData("sweeps/distance/0")]
-    [InlineData("compare?trials=distance/0,first/0")]
-    public async Task No_page_shows_an_image_distance_of_minus_zero(string path)
+    [Fact]
+    public async Task No_page_shows_an_image_distance_of_minus_zero()
     {
         var sweep = FakeSweep.Create("distance", 1, running: 0);
         sweep.Spec.Goal[0].Name = "image_distance";
         sweep.Spec.Goal[0].Direction = "minimize";
         sweep.Status.Trials[0].Value = -0.001;
         Cluster.Add(sweep);
-        await using var page = await Open(path);
-        Assert.DoesNotMatch(@"\u22120\.00(?!\d)", await page.Page.Locator("main").InnerTextAsync());
+        await using var page = await Open("login");
+        foreach (var path in (string[])["sweeps/distance", "sweeps/distance/0", "compare?trials=distance/0,first/0"])
+        {
+            await page.Go($"{Address}/{path}");
+            Assert.DoesNotMatch(@"\u22120\.00(?!\d)", await page.Page.Locator("main").InnerTextAsync());
+        }
     }
 
     [Fact]
@@ -238,13 +247,12 @@ public sealed class PagesTests(Chromium browser) : BoardInBrowser(browser)
         }
     }
 
-    private async Task AssertFaultless(string path, int width, ColorScheme theme)
+    private static async Task AssertFaultless(OpenPage page, int width, ColorScheme theme)
     {
-        await using var page = await Open(path);
         await page.Page.SetViewportSizeAsync(width, 800);
         await page.Page.EmulateMediaAsync(new() { ColorScheme = theme });
         Assert.Empty(await page.Faults());
-        Assert.False(await page.IsWiderThanTheScreen(), $"{path} is wider than {width} px");
+        Assert.False(await page.IsWiderThanTheScreen(), $"{page.Page.Url} is wider than {width} px");
 
         // The browser logs every response with an error status. An error page itself has such a status.
         Assert.DoesNotContain(page.ConsoleMessages, text =>

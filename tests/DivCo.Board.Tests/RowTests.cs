@@ -68,7 +68,7 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_click_on_a_row_shows_it_at_two_steps()
+    public async Task A_click_on_a_row_shows_it_at_two_steps_and_the_keyboard_zooms_and_moves_it()
     {
         await using var page = await browser.Open("sweeps/photos/1", Address);
         var box = (await page.Page.Locator("#sample").BoundingBoxAsync())!;
@@ -85,6 +85,10 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         Assert.Equal("example 2 <b>città</b>/2.png", await page.Page.Locator("#row").InputValueAsync());
         int[] expected = [2, ChooseLevel(1, step: 20), ChooseLevel(1, step: 10)];
         Assert.Equal(expected, await page.Page.EvaluateAsync<int[]>(ReadLevels, ".panel canvas"));
+
+        await page.Page.Locator(".panel .frame").First.PressAsync("Enter");
+        await page.Page.Keyboard.PressAsync("ArrowRight");
+        await Expect(page.Page.Locator("#panels")).ToHaveAttributeAsync("style", "--zoom: 4; --origin: 60% 50%;");
     }
 
     [Theory]
@@ -110,17 +114,6 @@ public sealed class RowTests(Chromium browser) : IAsyncLifetime
         Assert.StartsWith("pixelated matrix(4,", Assert.Single(views.Distinct()), StringComparison.Ordinal);
         Assert.False(await page.IsWiderThanTheScreen());
         Assert.Empty(page.ConsoleMessages);
-    }
-
-    [Fact]
-    public async Task The_keyboard_zooms_and_moves_the_place()
-    {
-        await using var page = await browser.Open("sweeps/photos/1", Address);
-        await page.Page.Locator(".panel .frame").First.PressAsync("Enter");
-        await page.Page.Keyboard.PressAsync("ArrowRight");
-        await Microsoft
-            .Playwright.Assertions.Expect(page.Page.Locator("#panels"))
-            .ToHaveAttributeAsync("style", "--zoom: 4; --origin: 60% 50%;");
     }
 
     [Fact]

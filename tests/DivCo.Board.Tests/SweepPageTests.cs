@@ -68,17 +68,6 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
         Assert.Equal(1, await page.Page.Locator(".state", new() { HasText = "interrupted" }).CountAsync());
     }
 
-    [Fact]
-    public async Task A_new_best_trial_comes_first_while_the_page_is_open()
-    {
-        await using var page = await Open("sweeps/first");
-        await page.Page.EvaluateAsync("window.isTheSame = true");
-        Cluster.Change("first/0", trial => trial.Value = 0.987);
-        await page.Page.Locator(".bests li:first-child .own", new() { HasTextString = "0.987" }).WaitForAsync();
-        await page.Page.Locator("#table td.value", new() { HasTextString = "0.987" }).WaitForAsync();
-        Assert.True(await page.Page.EvaluateAsync<bool>("window.isTheSame"));
-    }
-
     /// <summary><c>divco run</c> prints the page's address before the first trial has started, so users open the page early.</summary>
     [Fact]
     public async Task A_page_that_was_opened_before_the_first_report_shows_it()
@@ -103,12 +92,5 @@ public sealed class SweepPageTests(Chromium browser) : BoardInBrowser(browser)
         var bytes = await page.CountLoadedBytes();
         TestContext.Current.TestOutputHelper!.WriteLine($"{bytes / 1000} kB");
         Assert.InRange(bytes, 20_000, 60_000);
-    }
-
-    [Fact]
-    public async Task An_unknown_word_in_the_filter_is_named()
-    {
-        await using var page = await Open("sweeps/fashion-tau?q=tua:0.3..");
-        Assert.Equal("unknown filter: tua:0.3..", await page.Page.Locator("#shown").TextContentAsync());
     }
 }

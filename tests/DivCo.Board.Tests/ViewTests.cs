@@ -34,7 +34,7 @@ public sealed class ViewTests(Chromium browser) : BoardInBrowser(browser)
     }
 
     [Fact]
-    public async Task The_filter_reads_what_the_page_shows()
+    public async Task The_filter_reads_what_the_page_shows_and_names_an_unknown_word()
     {
         var pair = ArgumentValue.ForTuple([Value.ForNumber(64), Value.ForNumber(64)]);
         AddSearch("odd", "arguments.kind", [Value.ForString("rms"), Value.ForString("rms prop"), pair], sweep =>
@@ -62,6 +62,9 @@ public sealed class ViewTests(Chromium browser) : BoardInBrowser(browser)
             await Expect(page.Page.Locator("#shown")).ToHaveTextAsync($"{trials.Length} of 3");
             await Expect(page.Page.Locator("#table tbody a")).ToHaveTextAsync(trials);
         }
+
+        await page.Page.Locator("#query").FillAsync("tua:0.3..");
+        await Expect(page.Page.Locator("#shown")).ToHaveTextAsync("unknown filter: tua:0.3..");
 
         await page.Page.Locator("#query").FillAsync("");
         await page.Page.Locator(".axis").First.HoverAsync();
