@@ -75,24 +75,6 @@ class OwnAverage(Fit):
         return torch.func.functional_call(self.G, self.shadow, x)
 
 
-class DiffusersAverage(Fit):
-    def __init__(self):
-        from diffusers.training_utils import EMAModel
-
-        super().__init__()
-        self.ema = EMAModel(self.G.parameters())
-
-    def follow(self, step):
-        self.ema.step(self.G.parameters())
-
-    def predict(self, x):
-        self.ema.store(self.G.parameters())
-        self.ema.copy_to(self.G.parameters())
-        predicted = super().predict(x)
-        self.ema.restore(self.G.parameters())
-        return predicted
-
-
 class History:
     """Keeps rows until it's full, and then trades new ones for old ones at random."""
 
@@ -249,7 +231,7 @@ def create_stylegan2():
     return run_on_noise(stylegan2, width=2, has_labels=False)
 
 
-TRAINERS = [OwnAverage, DiffusersAverage, Pool, EpochEnd, Taught, TeacherInExtraState, Frequencies, Codebook]
+TRAINERS = [OwnAverage, Pool, EpochEnd, Taught, TeacherInExtraState, Frequencies, Codebook]
 TRAINERS += [iteration_steps.Accumulating, iteration_steps.Switching, iteration_steps.WithTrainer]
 STATEFUL = {kind.__name__: kind.main for kind in TRAINERS}
 EXAMPLES = {

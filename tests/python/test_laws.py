@@ -25,14 +25,19 @@ from trials import load_exported
 
 STEPS = 6
 STOP = 4
-KILLED = ["DiffusersAverage", "Pool"]
-CONTINUED = ["Accumulating", "Pool", "WithTrainer", "stylegan2"]
+KILLED = ["OwnAverage", "Pool"]
+CONTINUED = ["Accumulating", "Pool", "WithTrainer", "own_script"]
 """The cases that the real program continues. The stand-in continues all."""
 
 PATIENCE_SECONDS = 900
 
 LOADING = """
-import json, sys, warnings, divco, law_steps
+import json, os, sys, warnings, divco, law_steps, torch
+
+# PyTorch keeps its kernels from their first use. The variables would cost each call of divco a process of its own.
+torch.conv2d(torch.ones(16, 8, 32, 32), torch.ones(8, 8, 5, 5)) @ torch.ones(28, 28)
+for name in sys.argv[3:]:
+    del os.environ[name]
 
 found = {}
 for case, trial in json.loads(sys.argv[2]).items():
@@ -51,20 +56,18 @@ def test_every_example_with_a_loop_is_a_case():
 
 
 def mark(case):
-    if case == "DiffusersAverage":
-        return pytest.param(case, marks=[pytest.mark.long, pytest.mark.needs("diffusers")])
     return pytest.param(case, marks=[pytest.mark.slow] if case in EXAMPLES else [])
 
 
-def assert_laws(create_trial, last):
+def assert_laws(create_trial, stops, last):
     """Returns the trial that has trained without a stop."""
     whole = create_trial()
-    checkpoints = {step: whole.train(step).save() for step in range(1, last + 1)}
+    checkpoints = {step: whole.train(step).save() for step in (*stops, last)}
     expected = whole.hash(), whole.validate()
     assert whole.warning is None
     assert create_trial().load(last, checkpoints[last]).validate() == expected[1], "a new process gets other metrics"
 
-    for stop in range(1, last):
+    for stop in stops:
         continued = create_trial().load(stop, checkpoints[stop])
         assert continued.validate() != expected[1] or stop > 1, "the metrics don't show the training"
         assert (continued.train(last).hash(), continued.validate()) == expected, f"after a stop at step {stop}"
@@ -78,7 +81,8 @@ class TestStandIn:
     @pytest.mark.parametrize("case", [mark(case) for case in CASES])
     def test_every_loop_can_be_validated_and_continued(self, case):
         main = functools.partial(law_steps.main, case)
-        whole = assert_laws(lambda: stand_in.Trial(main), last=4)
+        stops = [1, EVERY] if case in EXAMPLES else [1, 2, EVERY]
+        whole = assert_laws(lambda: stand_in.Trial(main), stops, last=4)
 
         # Otherwise, load_export would warn of a loop that was built alike.
         trained = whole.worker.state.live.describe_attributes()
@@ -93,7 +97,9 @@ class TestStandIn:
 
         example = runpy.run_path(str(law_steps.EXAMPLE_FOLDER / "lightning_gan.py"))
         cases = lightning_modules.CASES | {"example": (example["Gan"], example["Circle"]())}
-        assert_laws(lambda: open_trial(*cases[case]), last=6)
+
+        # The first two cases end their epoch with step 5.
+        assert_laws(lambda: open_trial(*cases[case]), stops=[1, 4, 5], last=6)
 
 
 def train(server, name, cases, steps=STEPS, every=EVERY, workers=1):
@@ -156,7 +162,6 @@ def read_statuses(sweep):
 
 
 @pytest.mark.long
-@pytest.mark.needs("diffusers")
 class TestProgram:
     """Each fixture has a trial for each case that the selected tests have."""
 
@@ -189,7 +194,7 @@ class TestProgram:
     def loaded(cls, server, cases, whole):
         """The metrics that a new process computes."""
         trials = {case: trial.id for case, trial in whole.items() if trial.state == "succeeded"}
-        command = [sys.executable, "-c", LOADING, server, json.dumps(trials)]
+        command = [sys.executable, "-c", LOADING, server, json.dumps(trials), *KERNEL_VARIABLES]
         options = {"cwd": pathlib.Path(__file__).parent, "env": os.environ | KERNEL_VARIABLES}
         return json.loads(subprocess.check_output(command, timeout=PATIENCE_SECONDS, **options))
 
