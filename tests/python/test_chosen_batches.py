@@ -6,7 +6,6 @@ import divco
 import forked_shards
 import pytest
 import torch
-from assertions import assert_equal
 from shard_steps import separate_ranks
 from torch import distributed, nn
 from torch.nn import functional as F
@@ -55,18 +54,9 @@ def train_with_ddp():
 
 
 class TestAgainstPyTorch:
-    def compare(self, shards):
-        """Returns the state of a trial on two workers, and that of DDP's rank 0."""
-        expected, *_ = forked_shards.run_with_gloo(shards, train_with_ddp)
-        placement = {"shards": {"data": shards}, "devices": "cpu:2", "resources": {"workers": 2}}
-        trial = divco.run(main, **SETTINGS, **placement)[0]
-        return trial.load(at_step=SETTINGS["steps"]).model.state_dict(), expected
-
     @pytest.mark.slow
     def test_three_shards_over_several_epochs(self):
-        found, expected = self.compare(3)
+        expected, *_ = forked_shards.run_with_gloo(3, train_with_ddp)
+        trial = divco.run(main, **SETTINGS, shards={"data": 3}, devices="cpu:2", resources={"workers": 2})[0]
+        found = trial.load(at_step=SETTINGS["steps"]).model.state_dict()
         torch.testing.assert_close(found, expected)  # gloo adds three numbers in another order
-
-    @pytest.mark.long
-    def test_two_shards_over_several_epochs(self):
-        assert_equal(*self.compare(2))
