@@ -1,15 +1,16 @@
 """Builds and runs the examples in C# that aren't in the solution, because they take long and need large packages."""
 
 import concurrent.futures
+import functools
 import io
 import json
 import pathlib
 import re
 import subprocess
-import sys
 import urllib.error
 import urllib.request
 
+import divco
 import pytest
 import workspace
 from divco._program import find_program
@@ -19,6 +20,7 @@ pytestmark = pytest.mark.long
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 
 
+@functools.cache
 def build(example):
     """Builds an example apart from the outputs that other tests use, and returns the command that starts it."""
     artifacts = REPOSITORY / "artifacts/examples"
@@ -94,7 +96,7 @@ def export(sweep):
     settings = ["trial.steps=30", "trial.optimizer.lr=0.01", "trial.optimizer.ema_decay=0"]
     subprocess.check_call([find_program(), "run", sweep, "--id=tiny", *(f"--set={one}" for one in settings)])
     subprocess.check_call([find_program(), "export", "tiny/0", "--output-dir=exported"])
-    subprocess.check_call([sys.executable, "-m", "divco.onnx", "exported"])
+    divco.onnx.export("exported")
 
 
 def start_service(log):
