@@ -5,10 +5,9 @@ A new sweep must then have
 another result. With the id of the first sweep, the command must refuse. A damaged input must always be refused.
 
 `CASES` has each kind of file, `NAMINGS` each way to name one, and the classes at the end each way to start a sweep.
-Every case meets `TestSubmit` and `TestSubmitAndSend`, which have a server. The others have three cases each, and
-SweepSourceTests tests what `divco.run` observes without a training. Only `TestSubmit` has all its cases in the long
-tests; the other classes leave all but their first to the release's. The namings take turns. All combinations would
-take hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
+Every case meets `TestSubmit`, and each way to choose the files to send meets `TestSubmitAndSend`. The others have a few
+cases each, and SweepSourceTests tests what `divco.run` observes without a training. The namings take turns. All
+combinations would take hours; set DIVCO_TEST_ALL_INPUTS=1 to try them anyway.
 """
 
 import dataclasses
@@ -379,6 +378,10 @@ class StartingPoints(Inputs):
             first = self.train(one)
             assert self.train(one, first, resume=True) == first
 
+
+class ChangedStartingPoints(StartingPoints):
+    """Adds the changes of a checkpoint. No client sends one, so a server with a token doesn't repeat them."""
+
     def test_weights_to_start_from(self):
         project, checkpoint, source = self.train_source()
         changed = self.create_folder() / "photos"
@@ -431,7 +434,7 @@ class TestCompleteness:
         assert set(texts) == {case.field for case in CASES.values()} | OTHER_FIELDS.keys()
 
 
-class TestRun(StartingPoints):
+class TestRun(ChangedStartingPoints):
     cases = ("image", "image_of_a_domain", "step")
 
     def train(self, project, id=None, resume=None):
@@ -440,10 +443,7 @@ class TestRun(StartingPoints):
         return _program.call("run", project.source, *changes, *options)["id"]
 
 
-class TestSubmit(StartingPoints):
-    turn = 1
-    server_fixture = "server"
-
+class Submitting:
     def train(self, project, id=None, resume=None):
         changes = to_changes(project.changes.items())
         id = _program.call(
@@ -452,14 +452,20 @@ class TestSubmit(StartingPoints):
         return _program.call("watch", id, "--server", self.server)["id"]
 
 
-class TestSubmitAndSend(TestSubmit):
+class TestSubmit(Submitting, ChangedStartingPoints):
+    turn = 1
+    server_fixture = "server"
+
+
+class TestSubmitAndSend(Submitting, StartingPoints):
     turn = 2
+    cases = ("image", "test_image", "target_of_a_pattern", "image_of_a_domain", "features", "metric", "step")
     server_fixture = "remote_server"
 
 
 class TestPython(Inputs):
     turn = 3
-    cases = ("class_of_an_image", "metric", "test_image")
+    cases = ("metric", "test_image")
 
     def call(self, **arguments):
         devices = None if self.server else "cpu:1"
@@ -495,5 +501,5 @@ class TestPython(Inputs):
 
 class TestPythonAndSend(TestPython):
     turn = 4
-    cases = ("class_of_an_image", "image", "step")
+    cases = ("class_of_an_image", "step")
     server_fixture = "remote_server"
