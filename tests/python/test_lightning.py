@@ -41,7 +41,11 @@ CASES = ["gan", "classifier", "hooks", "combined", *(pytest.param(case, marks=py
 
 
 def with_lightning(test):
-    marks = [pytest.mark.needs("lightning", "torchmetrics"), pytest.mark.filterwarnings("ignore")]
+    marks = [
+        pytest.mark.needs("lightning", "torchmetrics"),
+        pytest.mark.filterwarnings("ignore"),
+        pytest.mark.usefixtures("no_generators_of_libraries"),
+    ]
     for mark in marks:
         test = mark(test)
     return test
@@ -640,7 +644,6 @@ class TestProgram:
             assert_equal(weights, dict(trial.load(at_step=step).state_dict()))
             assert validate_with_lightning(modules, "swapping", weights) == {"loss": value}
 
-    @pytest.mark.long
     def test_all_ways_to_the_weights_refuse_if_others_were_validated(self, modules):
         trainer = {"callbacks": [modules.Swapping()]}
         trial = divco.run(modules.Scored, data=modules.Points(), trainer=trainer, epochs=1, devices="cpu:1")[0]
