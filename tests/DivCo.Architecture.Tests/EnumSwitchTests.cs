@@ -23,7 +23,9 @@ public sealed class EnumSwitchTests
         var faults =
             from file in Repository.Files("src")
             where file.EndsWith(".cs", StringComparison.Ordinal)
-            from fault in FindFaults(File.ReadAllText(Repository.PathOf(file)))
+            let code = File.ReadAllText(Repository.PathOf(file))
+            where code.Contains("switch", StringComparison.Ordinal)
+            from fault in FindFaults(code)
             select $"{file}:{fault}";
 
         Assert.Equal("", string.Join('\n', faults));

@@ -27,5 +27,9 @@ internal static class ProductAssemblies
         Assembly.Load("divco"),
     ];
 
-    public static readonly ArchUnitNET.Domain.Architecture Compiled = new ArchLoader().LoadAssemblies(All).Build();
+    private static readonly Lazy<ArchUnitNET.Domain.Architecture> _compiled = new(() =>
+        new ArchLoader().LoadAssemblies(All).Build()
+    );
+
+    public static ArchUnitNET.Domain.Architecture Compiled => _compiled.Value;
 }
