@@ -70,9 +70,11 @@ def project(folder):
 # Each case has the parts of its step, a change, and the observations that differ afterwards.
 HARMLESS = {
     "comment": ({}, edit("def main", "# why\n\ndef main"), []),
-    "docstring": ({}, edit("output = ", "'The loss.'; output = "), ["model.py"]),
-    "annotation": ({}, edit("fit(batch", "fit(batch: dict"), ["model.py"]),
-    "print": ({}, edit("output = ", "print(1); output = "), ["model.py"]),
+    "annotation, docstring and print": (
+        {},
+        edit("fit(batch, step):", "fit(batch: dict, step):\n        'The loss.'\n        print(1)"),
+        ["model.py"],
+    ),
     "unused function": (UTILS, edit("return 1", "return 2", "utils.py"), ["utils.py"]),
     "function that isn't imported": ({"top": "from utils import loss"}, edit("1", "2", "utils.py"), ["utils.py"]),
     "library of an unused function": (UTILS, edit("1.0", "1.1", METADATA), ["the library mylib"]),
@@ -212,8 +214,7 @@ UNSAMPLED = {
     "texts": "{'x': torch.ones(4), 'text': str(NUMBER if row == 198 else 0)} for row in range(200)",
 }
 WAYS = {name: f"[{rows}]" for name, rows in UNSAMPLED.items()} | {
-    "indices": "torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
-    "joined": "Rows(8) + torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
+    "joined indices": "Rows(8) + torch.utils.data.Subset(Rows(300), [*range(198), NUMBER, 199])",
 }
 
 
