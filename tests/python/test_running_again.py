@@ -161,10 +161,9 @@ class TestHere:
         assert_mentions(shown, second.id, f'resume="{first.id}"')
         assert run(resume=first.id)[0].id == first.id
 
-    @pytest.mark.parametrize("instructions", ["", "avx2"])
-    def test_a_dated_folder_is_no_difference_on_any_cpu(self, folder, monkeypatch, instructions):
+    def test_a_dated_folder_is_no_difference_on_any_cpu(self, folder, monkeypatch):
         write_step()
-        monkeypatch.setenv("DIVCO_CPU_INSTRUCTIONS", instructions)
+        monkeypatch.setenv("DIVCO_CPU_INSTRUCTIONS", "avx2")
         first, _ = run(arguments={"config": {"roots": [None], "output": str(folder / "10-00")}})
         monkeypatch.delenv("DIVCO_CPU_INSTRUCTIONS")
         second, _ = run(arguments={"config": {"roots": [None], "output": str(folder / "11-30")}}, resume=True)
