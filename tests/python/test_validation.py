@@ -229,6 +229,13 @@ class TestModes:
         Trial(lambda: create_loop(lambda: first.eval() and second.eval() and None, model=first)).train(3)
         assert (first.training, second.training, norm.training) == (True, True, False)
 
+    def test_a_layer_that_a_frozen_block_shares_keeps_its_mode(self):
+        norm = nn.BatchNorm1d(4)
+        frozen = nn.Sequential(norm).eval()
+        model = nn.Sequential(nn.Linear(4, 4), norm.train(), frozen)
+        Trial(lambda: create_loop(lambda: model.eval() and None, model=model)).train(3)
+        assert (model.training, frozen.training, norm.training) == (True, False, True)
+
     def test_a_layer_hears_that_the_training_goes_on(self):
         class Merging(nn.Linear):
             def train(self, mode=True):
@@ -274,6 +281,8 @@ class TestLoaders:
         loader = create_loader()
         trial = Trial(lambda: create_loop(lambda: next(iter(loader.sampler)), loader)).train(6)
         assert trial.validations == expected
+        trial.audit()  # rehearses the first step of the next epoch
+        assert trial.validate() == expected[6]
 
     def test_the_cache_of_its_dataset_is_in_no_checkpoint(self):
         def save(has_cache):
