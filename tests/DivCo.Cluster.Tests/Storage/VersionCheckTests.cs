@@ -27,8 +27,7 @@ public sealed class VersionCheckTests
     }
 
     [Fact]
-    public Task A_silo_of_another_version_is_refused_until_the_last_of_the_old_one_has_gone() =>
-        MustRefuse(storage: null);
+    public Task A_silo_of_another_version_is_refused_until_the_old_one_has_gone() => MustRefuse(storage: null);
 
     [Fact]
     [Trait("speed", "long")]
@@ -41,19 +40,15 @@ public sealed class VersionCheckTests
     private static async Task MustRefuse(StorageLocation? storage)
     {
         await using var cluster = new SiloCluster(storage);
-        var silos = await cluster.Start("a", "b");
+        var old = (await cluster.Start("a"))[0];
         using (var stranger = cluster.StartOutsider(identity: null, "2.0.0"))
         {
             Assert.NotEqual(0, await stranger.WaitForExit());
-            Assert.Mentions(stranger.Errors, "2.0.0", "divco", "1.0.0", "(a, b)");
+            Assert.Mentions(stranger.Errors, "2.0.0", "divco", "1.0.0", "(a)");
         }
 
-        foreach (var silo in silos)
-        {
-            silo.Release();
-            Assert.Equal(0, await silo.WaitForExit());
-        }
-
+        old.Release();
+        Assert.Equal(0, await old.WaitForExit());
         using var next = cluster.StartOutsider(identity: null, "2.0.0");
         Assert.Equal("ready", await next.ReadLine());
     }
