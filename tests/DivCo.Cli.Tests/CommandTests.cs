@@ -208,6 +208,7 @@ public sealed class CommandTests : IAsyncLifetime
 
     [Theory]
     [InlineData(0, "submit", "VALID")]
+    [InlineData(2, "submit", "VALID", "--id", "taken")]
     [InlineData(2, "submit", "VALID", "--id", "refused")]
     [InlineData(2, "submit", "VALID", "--id", "Not_an_id")]
     [InlineData(3, "submit", "nowhere.yaml")]
@@ -226,12 +227,15 @@ public sealed class CommandTests : IAsyncLifetime
     [InlineData(2, "run", "VALID", "--devices", "2")]
     [InlineData(2, "run", "VALID", "--devices", "cpu:1")]
     [InlineData(2, "run", "VALID", "--processes", "many")]
+    [InlineData(3, "get", "other")]
     [InlineData(3, "get", "demo/7")]
     [InlineData(3, "watch", "other")]
     [InlineData(3, "stop", "other")]
+    [InlineData(3, "checkpoints", "other/0")]
     [InlineData(3, "download", "demo/0@1")]
     [InlineData(2, "download", "demo/0@100", "--picture")]
     [InlineData(2, "download", "Demo")]
+    [InlineData(5, "devices", "--server", "http://127.0.0.1:9")]
     [InlineData(0, "validate", "VALID")]
     public async Task Exit_codes_say_how_it_ended(int code, params string[] args)
     {

@@ -69,6 +69,17 @@ public sealed class RunTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_stopped_sweep_of_the_same_id_goes_on()
+    {
+        _cluster.Change(sweep => FakeSweep.With(sweep, State.Stopped, 100));
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
+        var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "again");
+
+        Assert.Equal(0, call.Code);
+        Assert.Equal(["submit again", "resume again"], _cluster.Calls.Take(2));
+    }
+
+    [Fact]
     public async Task A_sweep_that_diverged_is_not_resumed_and_offers_no_command_that_would_fail_again()
     {
         _cluster.Change(sweep =>
@@ -88,6 +99,23 @@ public sealed class RunTests : IAsyncLifetime
         Assert.DoesNotContain("resume again", _cluster.Calls);
         Assert.Mentions(call.LastLine, "diverge", " why ");
         Assert.DoesNotContain("--id again", call.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Sweeps_that_earlier_runs_left_unfinished_are_left_alone()
+    {
+        _cluster.Listed =
+        [
+            Other("older", State.Running),
+            Other("done", State.Succeeded),
+            Other("mine", State.Queued),
+            Other("waiting", State.Queued),
+        ];
+        _cluster.Next = sweep => FakeSweep.With(sweep, State.Succeeded, 200);
+        var call = await RunAsync(TestContext.Current.CancellationToken, "--id", "mine");
+
+        Assert.Equal(0, call.Code);
+        Assert.Equal("submit mine", _cluster.Calls.First());
     }
 
     [Fact]
@@ -146,6 +174,23 @@ public sealed class RunTests : IAsyncLifetime
         Assert.Equal(expected, LocalMachine.AvoidReserved(gpus, reserved, workers).Gpus);
     }
 
+    [Fact]
+    public async Task Ctrl_C_stops_with_a_checkpoint_and_ends_with_130()
+    {
+        using var cancel = new CancellationTokenSource();
+        _cluster.Next = sweep =>
+        {
+            _ = cancel.CancelAsync(); // cancel asynchronously, because this is the server's thread
+            return null;
+        };
+        var call = await RunAsync(cancel.Token, "--id", "mine");
+
+        Assert.Equal(130, call.Code);
+        Assert.Contains("stop mine", _cluster.Calls);
+        Assert.Contains("mine stopped", call.Out);
+        Assert.All(Lines("pids"), pid => Assert.False(Lives(pid)));
+    }
+
     /// <summary>Presses Ctrl-C at a real terminal while the table of the sweep is on the screen.</summary>
     [Fact]
     [Trait("speed", "slow")]
@@ -189,6 +234,30 @@ public sealed class RunTests : IAsyncLifetime
             && line.EndsWith("the same call", StringComparison.Ordinal)
         );
         Assert.DoesNotContain(screen, line => line.Contains(" trials started", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_killed_server_is_started_again()
+    {
+        var killed = false;
+        _cluster.Next = sweep =>
+        {
+            if (!killed)
+            {
+                killed = true;
+                using var server = Process.GetProcessById(int.Parse(Lines("pids")[0]));
+                server.Kill();
+            }
+
+            return Lines("pids").Length == 1
+                ? FakeSweep.With(sweep, State.Running, sweep.Status.Trials[0].Step + 1)
+                : FakeSweep.With(sweep, State.Succeeded, 200);
+        };
+        var call = await RunAsync(TestContext.Current.CancellationToken);
+
+        Assert.Equal(0, call.Code);
+        Assert.Mentions(call.Out, "silo-0", "code 137");
+        Assert.Equal(2, Lines("pids").Length);
     }
 
     [Fact]
@@ -310,6 +379,37 @@ public sealed class RunTests : IAsyncLifetime
         Assert.Contains("cannot be written", call.Error);
     }
 
+    /// <summary>Kills a real divco process without a chance to clean up. Its servers must notice and exit.</summary>
+    [Fact]
+    [Trait("speed", "slow")]
+    public async Task Servers_exit_when_their_run_is_killed()
+    {
+        var divco = Path.Combine(RecipeTests.Repository(), "artifacts", "divco", "divco");
+        Assert.SkipUnless(File.Exists(divco), $"{divco} is not built");
+        using var run = Process.Start(
+            new ProcessStartInfo(
+                divco,
+                [
+                    "run",
+                    Path.Combine(_folder, "sweep.yaml"),
+                    "--results",
+                    Results,
+                    "--server-path",
+                    Path.Combine(_folder, "server"),
+                ]
+            )
+            {
+                RedirectStandardOutput = true,
+            }
+        )!;
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
+        timeout.CancelAfter(TimeSpan.FromSeconds(60));
+        await Eventually(() => File.Exists(Path.Combine(_folder, "pids")) && _cluster.Calls.Count > 0, timeout.Token);
+        run.Kill();
+        await run.WaitForExitAsync(timeout.Token);
+        await Eventually(() => Lines("pids").All(pid => !Lives(pid)), timeout.Token);
+    }
+
     private Task<Divco> RunAsync(CancellationToken cancel, params string[] more) =>
         Divco.RunAsync(
             cancel,
@@ -343,8 +443,18 @@ public sealed class RunTests : IAsyncLifetime
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
     }
 
+    private Sweep Other(string id, State state) => FakeSweep.With(new Sweep(_cluster.Sweep) { Id = id }, state, 100);
+
     private string[] Lines(string file) => File.ReadAllLines(Path.Combine(_folder, file));
 
     private static bool Lives(string pid) =>
         File.Exists($"/proc/{pid}/stat") && !File.ReadAllText($"/proc/{pid}/stat").Contains(") Z ");
+
+    private static async Task Eventually(Func<bool> condition, CancellationToken deadline)
+    {
+        while (!condition())
+        {
+            await Task.Delay(20, deadline);
+        }
+    }
 }

@@ -190,6 +190,20 @@ public sealed class VerifyTests : IAsyncLifetime
         Assert.Mentions(second.Error, "not empty");
     }
 
+    [Fact]
+    public async Task Ctrl_C_leaves_nothing()
+    {
+        using var cancel = new CancellationTokenSource();
+        _cluster.Next = sweep =>
+        {
+            _ = cancel.CancelAsync(); // cancel asynchronously, because this is the server's thread
+            return null;
+        };
+        var call = await RunAsync(cancel.Token, "--workers", "2");
+        Assert.Equal(130, call.Code);
+        NothingIsLeft();
+    }
+
     /// <summary>
     /// Kills the server that was started with the kill option. If it has already died, advances the trial to the step at which its servers stop.
     /// </summary>

@@ -8,10 +8,15 @@ namespace DivCo.Tests;
 
 internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.SweepServiceBase
 {
-    /// <summary>Gives the id and the spec to the cluster's only sweep. Refuses the id "refused".</summary>
+    /// <summary>Gives the id and the spec to the cluster's only sweep. Refuses the ids "taken" and "refused".</summary>
     public override Task<Sweep> Submit(SubmitRequest request, ServerCallContext context)
     {
         cluster.Calls.Add($"submit {request.Id}");
+        if (request.Id == "taken")
+        {
+            throw new RpcException(new(StatusCode.AlreadyExists, "taken is another sweep; choose another id"));
+        }
+
         if (request.Spec?.Name == "lost")
         {
             throw new RpcException(new(StatusCode.Unavailable, "the answer was lost"));
@@ -183,6 +188,11 @@ internal sealed class FakeSweepService(FakeCluster cluster) : SweepService.Sweep
     {
         cluster.Admit(context, AccessRole.Submitter);
         cluster.Calls.Add($"stop {request.Id}");
+        if (cluster.Listed?.Find(one => one.Id == request.Id) is { } listed)
+        {
+            return Task.FromResult(FakeSweep.With(listed, State.Stopping, 120));
+        }
+
         return Task.FromResult(
             IsRepeated(request.RequestId) ? cluster.Find(request.Id) : SetState(request.Id, State.Stopped)
         );
