@@ -10,30 +10,6 @@ namespace DivCo.Board.Tests;
 /// </summary>
 public sealed class Chromium : IAsyncDisposable
 {
-    /// <summary>Chromium only reads the last list of this kind, so this one repeats those of Playwright that matter here.</summary>
-    private static readonly string[] _disabledFeatures =
-    [
-        // Each profile would start two more processes, and draw the menus of its address bar. That costs more than most pages.
-        "SpareRendererForSitePerProcess",
-        "WebUIOmniboxAimPopup",
-        "WebUIOmniboxPopup",
-        // Playwright needs these off to follow navigations.
-        "AvoidCorsURLLoaderRestartOnRedirect",
-        "AvoidUnnecessaryBeforeUnloadCheckSync",
-        "DestroyProfileOnBrowserClose",
-        "HttpsFirstBalancedModeAutoEnable",
-        "HttpsUpgrades",
-        "PaintHolding",
-        "ThirdPartyStoragePartitioning",
-        // These use the network.
-        "AimEnabled",
-        "LensOverlay",
-        "MediaRouter",
-        "NetworkTimeServiceQuerying",
-        "OptimizationHints",
-        "PreconnectToSearch",
-    ];
-
     private readonly Lazy<Task<IBrowser>> _browser;
     private IPlaywright? _playwright;
 
@@ -77,7 +53,6 @@ public sealed class Chromium : IAsyncDisposable
     {
         Assertions.SetDefaultExpectTimeout(OpenPage.Timeout);
         _playwright = await Playwright.CreateAsync();
-        string[] options = ["--disable-gpu", $"--disable-features={string.Join(',', _disabledFeatures)}"];
-        return await _playwright.Chromium.LaunchAsync(new() { ExecutablePath = "/usr/bin/chromium", Args = options });
+        return await SystemChromium.Launch(_playwright);
     }
 }
