@@ -9,17 +9,20 @@ using static DivCo.Cluster.Tests.Trials.MetricsLines;
 
 namespace DivCo.Cluster.Tests.Results;
 
-/// <summary>The MLflow client, with a real server or none. These tests run alone, because one measures this process's memory.</summary>
+/// <summary>These tests run alone, because one measures this process's memory.</summary>
 [CollectionDefinition(nameof(MlflowClientTests), DisableParallelization = true)]
+public sealed class MlflowClientTestsAlone;
+
+/// <summary>The MLflow client, with a real server or none. Each test has its own experiments on that server.</summary>
 [Collection(nameof(MlflowClientTests))]
-public sealed class MlflowClientTests
+public sealed class MlflowClientTests(SharedMlflow shared) : IClassFixture<SharedMlflow>
 {
     [Fact]
     [Trait("speed", "long")]
     public async Task After_an_outage_and_a_restart_MLflow_has_one_run_with_every_metric_once()
     {
         using var folder = new TemporaryFolder();
-        using var server = await PythonServer.StartMlflow(folder.Path);
+        var server = await shared.Server;
         using var way = new Way();
         using var http = new HttpClient(way) { BaseAddress = server.Address };
         var sweep = SweepFilesTests.Sweep();
@@ -84,15 +87,15 @@ public sealed class MlflowClientTests
     public async Task A_deleted_run_a_busy_server_and_odd_names_cost_no_other_trial_anything()
     {
         using var folder = new TemporaryFolder();
-        using var server = await PythonServer.StartMlflow(folder.Path);
+        var server = await shared.Server;
         using var way = new Nuisance();
         using var http = new HttpClient(way) { BaseAddress = server.Address };
         var sweep = SweepFilesTests.Sweep();
-        var second = sweep.Status.Trials[0].Clone();
-        second.Id = "demo/1";
+        var first = sweep.Status.Trials[0];
+        first.Id = "odd/0";
         sweep.Status.Trials.Clear();
-        sweep.Status.Trials.Add([SweepFilesTests.Sweep().Status.Trials[0], second]);
-        var layout = new ResultsLayout(folder.Path).GetSweep("demo");
+        sweep.Status.Trials.Add([first, new(first) { Id = "odd/1" }]);
+        var layout = new ResultsLayout(folder.Path).GetSweep("odd");
         string[] names = ["loss", "/loss", "a//b/", "../up", "..x", "./a/.", "top@5", $"{new string('a', 249)}/b"];
         foreach (var trial in new[] { layout.GetTrial(0), layout.GetTrial(1) })
         {
@@ -100,18 +103,18 @@ public sealed class MlflowClientTests
             File.WriteAllLines(trial.Metrics, [OfLosses(1, [.. names.Select(name => (name, 1.0))]).Write()]);
         }
 
-        var files = new SweepFiles("demo", layout, new(http, TimeSpan.Zero), TimeProvider.System, NullLogger.Instance);
+        var files = new SweepFiles("odd", layout, new(http, TimeSpan.Zero), TimeProvider.System, NullLogger.Instance);
         files.Update(() => sweep, hasEnded: true);
         await files.Flush();
 
-        Assert.Mentions(files.Warning, "MLflow", "refused", "demo/0");
+        Assert.Mentions(files.Warning, "MLflow", "refused", "odd/0");
         TestPython.Run(
             folder.Path,
             $$"""
             import mlflow
             client = mlflow.MlflowClient("{{server.Address}}")
-            [run] = client.search_runs([client.get_experiment_by_name("demo").experiment_id])
-            assert (run.info.run_name, run.info.status, len(run.data.metrics)) == ("demo/1", "FINISHED", {{names.Length}}), run
+            [run] = client.search_runs([client.get_experiment_by_name("odd").experiment_id])
+            assert (run.info.run_name, run.info.status, len(run.data.metrics)) == ("odd/1", "FINISHED", {{names.Length}}), run
             """
         );
     }

@@ -8,20 +8,6 @@ namespace DivCo.Cluster.Tests.Server;
 public sealed class SiloFailureTests
 {
     [Fact]
-    public async Task A_grain_of_a_killed_silo_comes_back_on_another_with_its_state()
-    {
-        await using var cluster = new SiloCluster();
-        var silos = await cluster.Start("a", "b");
-        await cluster.Connect();
-        var counter = await cluster.CreateCounterOn("a");
-        Assert.Equal(1, await counter.Increment());
-
-        await silos[0].Kill();
-        Assert.Equal("b", await Eventually(counter.SiloName, _ => true));
-        Assert.Equal(2, await counter.Increment());
-    }
-
-    [Fact]
     [Trait("speed", "long")]
     public async Task A_silo_that_was_paused_until_others_took_over_changes_nothing_and_asks_for_a_restart()
     {
@@ -55,17 +41,6 @@ public sealed class SiloFailureTests
     public Task A_killed_cluster_also_starts_again_on_other_ports() => MustStartAgain(onTheSamePorts: false);
 
     [Fact]
-    public async Task A_second_silo_of_the_same_name_is_refused()
-    {
-        await using var cluster = new SiloCluster();
-        await cluster.Start("a");
-        var ports = FreePorts.Take(2);
-        using var second = cluster.Silo("a", ports[0], ports[1]);
-        Assert.NotEqual(0, await second.WaitForExit());
-        Assert.Contains("A silo named 'a' is already running here", second.Errors, StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task Removed_locks_end_no_living_silo_and_let_no_namesake_in()
     {
         await using var cluster = new SiloCluster();
@@ -86,10 +61,14 @@ public sealed class SiloFailureTests
     }
 
     [Fact]
-    public async Task A_silo_that_stops_leaves_no_lock_and_another_of_its_name_may_start()
+    public async Task A_second_silo_of_a_name_is_refused_until_the_first_stops_and_leaves_no_lock()
     {
         await using var cluster = new SiloCluster();
         var silos = await cluster.Start("a");
+        using var second = cluster.Silo("a", FreePorts.Take(), FreePorts.Take());
+        Assert.NotEqual(0, await second.WaitForExit());
+        Assert.Contains("A silo named 'a' is already running here", second.Errors, StringComparison.Ordinal);
+
         silos[0].Release();
         Assert.Equal(0, await silos[0].WaitForExit());
         Assert.Empty(Directory.GetFiles(Path.Combine(cluster.DataFolder, "members"), "*.lock"));

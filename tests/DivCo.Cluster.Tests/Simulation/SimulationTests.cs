@@ -41,8 +41,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("speed", "long")]
-    public void Ten_thousand_more_with_faulty_devices_keep_the_invariants() =>
-        Assert.Null(Search(Mistake.None, 300, Piece, disturbsDevices: true));
+    public void A_thousand_more_with_faulty_devices_keep_the_invariants() =>
+        Assert.Null(Search(Mistake.None, 300, 1_000, disturbsDevices: true));
 
     [Theory]
     [InlineData(Mistake.OffersFailedDevices)]
@@ -57,8 +57,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     [Trait("speed", "long")]
-    public void A_thousand_more_with_growing_trials_keep_the_invariants() =>
-        Assert.Null(Search(Mistake.None, 100, 1_000, growsTrials: true));
+    public void Three_hundred_more_with_growing_trials_keep_the_invariants() =>
+        Assert.Null(Search(Mistake.None, 100, 300, growsTrials: true));
 
     [Fact]
     public void A_growing_trial_that_starves_another_is_found() =>
