@@ -11,12 +11,13 @@ public sealed class BadNightTests(ITestOutputHelper output)
     private const string AllMemory = "81920";
     private static readonly TimeSpan _night = TimeSpan.FromMinutes(20);
 
-    /// <summary>The first server has GPUs 0 to 3. The second has the others, of which the last is full from the start.</summary>
+    /// <summary>The first server has GPUs 0 to 2. The second has the others, of which the last is full from the start.</summary>
     [Fact]
     [Trait("processes", "own")]
     public async Task Sixteen_trials_end_a_bad_night_with_the_hashes_of_a_quiet_one()
     {
-        await using var scenario = CreateScenario(gpus: 8);
+        await using var scenario = CreateScenario(gpus: 6);
+        scenario.Environment["DIVCO_SERVER_STALL_MINUTES"] = "1"; // also limits the tests of the GPUs, which are slow on a busy machine
         scenario.Write("sweep.yaml", CreateSweep(trials: 16, steps: 12));
         string[] run = ["run", "sweep.yaml", "--id", "night"];
         var quiet = Parse(
@@ -36,19 +37,19 @@ public sealed class BadNightTests(ITestOutputHelper output)
             .CreateDirectory(Path.Combine(scenario.Folder, "night-log"))
             .FullName;
 
-        scenario.Write("7.taken", AllMemory);
+        scenario.Write("5.taken", AllMemory);
         using var terminal = new PseudoTerminal();
         var command = StartRedirected(scenario, $">{terminal.Path}", [.. run, "--devices", "gpu", "--processes", "2"]);
         await WaitForUpdate(scenario, gpu: 1);
         scenario.Write("1.hung", "");
         terminal.Dispose();
-        await WaitForUpdate(scenario, gpu: 4);
-        scenario.Write("4.broken", "");
+        await WaitForUpdate(scenario, gpu: 3);
+        scenario.Write("3.broken", "");
 
         // A GPU fills up between its test in the new process and its next trial.
         await WaitForLog(scenario, "silo-1", "is up as", times: 2);
-        scenario.Write("5.taken", AllMemory);
-        await WaitForLog(scenario, "silo-1", "cuda:5", times: 1);
+        scenario.Write("4.taken", AllMemory);
+        await WaitForLog(scenario, "silo-1", "cuda:4", times: 1);
 
         // The hung trial keeps the sweep from ending before this. The stop may hold up its grain, so that must count the stall first.
         await WaitForLog(scenario, "silo-0", "no progress", times: 1);
@@ -66,7 +67,7 @@ public sealed class BadNightTests(ITestOutputHelper output)
         Assert.Equal(16, night.Status.Trials.Count(trial => trial.State == State.Succeeded));
         Assert.Equal(ListHashes(quiet), ListHashes(night));
         Assert.Mentions(ReadLog(scenario, "silo-0"), "no progress", "cuda:1", "hung");
-        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:7", "cordoned", "ECC", "cuda:4", "cordoned");
+        Assert.Mentions(ReadLog(scenario, "silo-1"), "cuda:5", "cordoned", "ECC", "cuda:3", "cordoned");
         Assert.Contains(night.Status.Trials, trial => trial.TimeSpent.Blocked > 0);
         Assert.False(night.Status.TimeSpent.IsPartial);
         output.WriteLine((await scenario.Run("why", "night")).Output);

@@ -19,14 +19,15 @@ public sealed class TransferTests
         spec:
           method: grid
           parameters:
-            model.image_size: {values: [32]}
+            model.image_size: {values: [32, 64]}
           trial:
             task: paired
             dataset: {name: image-folder, path: photos, input_half: right, validation: 0}
             model: {width: 2, channels: 1}
             batch_size: 2
             negatives: 2
-            steps: 4
+            steps: 2
+            checkpoint: {every: 2}
             evaluation: {samples: 100}
         """;
 
@@ -66,10 +67,9 @@ public sealed class TransferTests
         await laptop.Run("generate", "mine", "--count", "1", "--output-dir", "from-the-folder");
 
         // Another size needs other packs, which extend sends.
-        laptop.Write("sweep.yaml", Searching.Replace("[32]", "[32, 64]"));
+        laptop.Write("sweep.yaml", Searching.Replace("[32, 64]", "[32, 64, 128]"));
         await laptop.Run("extend", "mine", "sweep.yaml");
-        var extended = await scenario.Sweep("mine").WaitForSuccess();
-        Assert.Equal(2, extended.Status.Counts.Succeeded);
+        Assert.Equal(3, (await scenario.Sweep("mine").WaitForSuccess()).Status.Counts.Succeeded);
         GreyPng.Write(Path.Combine(laptop.Folder, "photos", "train", "0.png"), shade: 255, width: 64);
         Assert.Mentions((await laptop.Run(1, "extend", "mine", "sweep.yaml")).Errors, "dataset.path", "SHA-256");
 
@@ -101,7 +101,7 @@ public sealed class TransferTests
             "json"
         );
         Assert.Equal(
-            Results(extended)[1].Error,
+            Results(sweep)[1].Error,
             evaluated.Json.GetProperty("figures").GetProperty("l1_error").GetDouble()
         );
 
@@ -127,7 +127,8 @@ public sealed class TransferTests
     public async Task Patches_travel_too()
     {
         await using var scenario = new Scenario();
-        var laptop = new Laptop(scenario, Searching.Replace("path: photos", "path: photos, crop: random"), images: 8);
+        var spec = Searching.Replace("[32, 64]", "[32]").Replace("path: photos", "path: photos, crop: random");
+        var laptop = new Laptop(scenario, spec, images: 8);
         await scenario.Server("only");
 
         var local = await laptop.TrainLocally();
