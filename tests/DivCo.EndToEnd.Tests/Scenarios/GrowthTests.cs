@@ -65,6 +65,7 @@ public sealed class GrowthTests(ITestOutputHelper output)
         var device = await WaitForStepsOn(sweep, devices: 1);
         var urgentSpec = CreateSweep(hasStep: false, Steps).Replace("{workers: 1}", "{priority: 1}");
         var neighbour = await scenario.Submit(urgentSpec, "--id", "neighbour");
+        await WaitForStepsOn(neighbour, devices: 1);
         for (var move = 0; move < 2; move++)
         {
             var urgent = await scenario.Submit(urgentSpec, "--id", $"urgent{move}");
