@@ -35,6 +35,17 @@ internal sealed class LostRecords(
         );
     }
 
+    public override async Task StartAsync(CancellationToken cancellationToken)
+    {
+        // A gateway may have started before a silo created the records. It must know them before it serves, or it would miss their loss.
+        if (options.Role == ServerRole.Gateway)
+        {
+            await records.Refresh();
+        }
+
+        await base.StartAsync(cancellationToken);
+    }
+
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // A write may find the loss before this loop does, so the gauge reads the same source as the health check.
