@@ -36,9 +36,6 @@ def strike(fault, parts):
             os.kill(os.getpid(), signal.SIGKILL)
         case "freeze":
             os.kill(os.getpid(), signal.SIGSTOP)
-        case "kill_server":
-            os.kill(find_server(), signal.SIGKILL)
-            threading.Event().wait()
         case "freeze_server":
             os.kill(find_server(), signal.SIGSTOP)
             os.kill(os.getpid(), signal.SIGSTOP)

@@ -128,6 +128,9 @@ public sealed class ElasticTests
 
         await MustBeAsUndisturbed(scenario, await sweep.Stop());
         Assert.DoesNotContain("are still on this silo after", south.Process.Errors.Text);
+
+        // A worker only saves by itself if its trial hasn't dismissed it in time.
+        Assert.DoesNotContain("before it left", south.Process.Errors.Text);
     }
 
     /// <summary>Returns a trial that reports each step. It saves only its last one, so the workers alone keep its state.</summary>
