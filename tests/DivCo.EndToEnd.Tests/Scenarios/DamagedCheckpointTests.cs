@@ -28,7 +28,10 @@ public sealed class DamagedCheckpointTests
 
         await server.Start();
         Assert.Equal(undisturbed, Hashes.From(await sweep.WaitForSuccess()));
-        Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), new LossReports(scenario.Results, "by-hand").Steps);
+        var reports = new LossReports(scenario.Results, "by-hand").All;
+        Assert.Equal(Enumerable.Range(1, 30).Select(i => 2 * i), reports.Select(report => report.Step));
+        var repeated = reports.Single(report => report.Step == newest.Step);
+        Assert.True(repeated.Epoch > reports[0].Epoch, "the report of a lost step has stayed");
         Assert.Contains($"{newest.Name} is not used", server.Process.Errors.Text, StringComparison.Ordinal);
 
         // Every listed checkpoint exists and is complete, and there are no others.
